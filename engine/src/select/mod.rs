@@ -415,7 +415,7 @@ impl Engine {
     async fn scan_source(&self, vgroup: VgroupId) -> Result<Arc<dyn VnodeSource>> {
         Ok(match self.vnode(vgroup)?.locate().await? {
             Location::Local(source) => source,
-            Location::Remote(dnode) => Arc::new(RemoteVnode { vgroup, dnode }),
+            Location::Remote(dnode) => Arc::new(RemoteVnode { vgroup, dnode, within: None }),
         })
     }
 }

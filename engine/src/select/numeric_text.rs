@@ -38,7 +38,7 @@ impl NumericText {
 
 impl Engine {
     /// The first text column that a query on one table uses as a number, and whose sample holds numbers. A failure only
-    /// omits the advice.
+    /// omits the advice. All users share the samples, so one who reads only some tables neither takes nor uses any.
     pub(super) async fn numeric_text(
         &self,
         session: &Session,
@@ -50,6 +50,7 @@ impl Engine {
         let (schema, (uid, _)) = (relation.schema()?, relation.uids()?);
         if !schema.columns.iter().any(|column| column.data_type.is_string())
             || is_server_database(&relation.database.name)
+            || relation.vnodes.iter().any(|vnode| vnode.is_restricted())
         {
             return None;
         }

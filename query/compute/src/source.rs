@@ -21,8 +21,10 @@ use sql::ast::{ObjectName, Query};
 use crate::memory::{QueryMemory, Reservation};
 
 mod bounds;
+mod restricted;
 
 pub use bounds::{ScanBounds, TableBound};
+pub use restricted::{RestrictedSource, TableUids};
 
 /// A table that a query names, with everything the planner needs to know of it.
 #[derive(Clone, Debug)]
@@ -326,6 +328,11 @@ pub trait VnodeSource: Send + Sync + fmt::Debug {
     fn remote(&self) -> Option<RemoteVnode> {
         None
     }
+
+    /// Whether it is a [`RestrictedSource`]. Nothing that was learned from it may be shared with other users.
+    fn is_restricted(&self) -> bool {
+        false
+    }
 }
 
 /// An estimate for the planner.
@@ -349,12 +356,14 @@ pub struct NewestRows {
 }
 
 /// A vgroup that another node leads. Its scans run there, see `query::distributed`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteVnode {
     /// The vgroup.
     pub vgroup: VgroupId,
     /// Its leader, as far as this node knows.
     pub dnode: DnodeId,
+    /// The tables of a [`RestrictedSource`]. They travel with each scan, and the leader wraps its vnode in turn.
+    pub within: Option<TableUids>,
 }
 
 impl VnodeSource for RemoteVnode {
@@ -367,7 +376,7 @@ impl VnodeSource for RemoteVnode {
     }
 
     fn remote(&self) -> Option<RemoteVnode> {
-        Some(*self)
+        Some(self.clone())
     }
 }
 
@@ -637,6 +646,9 @@ pub struct RowFilter {
 /// A condition on the children of a super table.
 #[derive(Clone, Debug)]
 pub struct TableFilter {
+    /// The only tables that the reader may see. The vnode starts from them, and evaluates the rest of the filter for no
+    /// others. Only a [`RestrictedSource`] sets it.
+    pub within: Option<TableUids>,
     /// Names, where the condition holds for a known few only (`tbname = 'd1'`, `tbname IN (..)`): looked up, not scanned.
     pub names: Option<Vec<String>>,
     /// What the condition says of single tags: all of it holds wherever the predicate does. A vnode that knows which values
@@ -658,6 +670,7 @@ impl TableFilter {
     pub fn all() -> Self {
         let schema = Arc::new(arrow_schema::Schema::empty());
         Self {
+            within: None,
             names: None,
             tags: Vec::new(),
             tags_suffice: true,

@@ -9,7 +9,7 @@ use compute::error::to_datafusion;
 use compute::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
 use compute::operator::scan::VnodeScan;
 use compute::operator::steps::StepsExec;
-use compute::source::ScanBounds;
+use compute::source::{RestrictedSource, ScanBounds, TableUids};
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
@@ -34,6 +34,8 @@ const COMPILED: &[u8] = b"compiled";
 const STEPS: &[u8] = b"steps:";
 /// Precedes the [`ScanBounds`] of the scan that is its input.
 const BOUNDS: &[u8] = b"bounds:";
+/// Precedes the tables to which the scan that is its input is restricted.
+const WITHIN: &[u8] = b"within:";
 
 pub(super) fn encode_schema(schema: &Schema) -> DfResult<Vec<u8>> {
     Ok(protobuf::Schema::try_from(schema)?.encode_to_vec())
@@ -71,6 +73,11 @@ pub(super) fn encode_operator(operator: Arc<dyn ExecutionPlan>) -> DfResult<Vec<
 /// Encodes the bounds of a scan as the first operator above it. The previous release cannot read that.
 pub(super) fn encode_bounds(bounds: &ScanBounds) -> DfResult<Vec<u8>> {
     encode_extension(BOUNDS, bounds)
+}
+
+/// Encodes the tables of a restricted scan as the first operator above it. The previous release refuses that.
+pub(super) fn encode_within(tables: &TableUids) -> DfResult<Vec<u8>> {
+    encode_extension(WITHIN, tables)
 }
 
 fn encode_extension(kind: &[u8], parameters: &impl Serialize) -> DfResult<Vec<u8>> {
@@ -227,6 +234,13 @@ impl PhysicalExtensionCodec for Functions {
         _context: &TaskContext,
         _converter: &dyn PhysicalProtoConverterExtension,
     ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        if let (Some(tables), [input]) = (bytes.strip_prefix(WITHIN), inputs) {
+            let scan = input.downcast_ref::<VnodeScan>().ok_or_else(|| malformed("tables without a scan"))?;
+            let tables: TableUids = postcard::from_bytes(tables).map_err(malformed)?;
+            let vnodes =
+                scan.vnodes().iter().map(|vnode| RestrictedSource::wrap(Arc::clone(vnode), tables.clone()));
+            return Ok(Arc::new(scan.with_vnodes(vnodes.collect())));
+        }
         if let (Some(bounds), [input]) = (bytes.strip_prefix(BOUNDS), inputs) {
             let scan = input.downcast_ref::<VnodeScan>().ok_or_else(|| malformed("bounds without a scan"))?;
             return Ok(Arc::new(scan.bounded(&Arc::new(postcard::from_bytes(bounds).map_err(malformed)?))));

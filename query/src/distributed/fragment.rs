@@ -8,7 +8,7 @@ use compute::operator::cooperative::{InsertYields, YieldExec};
 use compute::operator::scan::{Reading, ScanParts, VnodeScan};
 use compute::operator::spill::{SpillExec, UseSpilling};
 use compute::operator::steps::StepsExec;
-use compute::source::VnodeSource;
+use compute::source::{TableUids, VnodeSource};
 use compute::tree::Tree as _;
 use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
@@ -28,7 +28,7 @@ use model::ColumnId;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{
-    decode_operator, decode_schema, encode_bounds, encode_operator, encode_schema, malformed,
+    decode_operator, decode_schema, encode_bounds, encode_operator, encode_schema, encode_within, malformed,
 };
 use super::request::WireScanRequest;
 
@@ -75,13 +75,15 @@ impl Fragment {
         executable(plan)
     }
 
-    pub(super) fn encode(&self) -> DfResult<Vec<u8>> {
+    /// With `within`, the decoded plan reads only those tables.
+    pub(super) fn encode(&self, within: Option<&TableUids>) -> DfResult<Vec<u8>> {
         let operator = |operator: &Arc<dyn ExecutionPlan>| match StrategyKind::of(operator) {
             Some((kind, aggregate)) => Ok((Some(kind), encode_operator(Arc::new(aggregate.clone()))?)),
             None => Ok((None, encode_operator(Arc::clone(operator))?)),
         };
         let ScanParts { request, output, reading, ordering, tag_ids, fetch } = &self.scan;
         let bounds = request.bounds.iter().map(|bounds| Ok((None, encode_bounds(bounds)?)));
+        let of_scan = within.into_iter().map(|tables| Ok((None, encode_within(tables)?))).chain(bounds);
         let wire = WireFragment {
             request: WireScanRequest::encode(request)?,
             output: encode_schema(output)?,
@@ -89,7 +91,7 @@ impl Fragment {
             ordering: ordering.clone(),
             tag_ids: tag_ids.to_vec(),
             fetch: *fetch,
-            operators: bounds.chain(self.operators.iter().map(operator)).collect::<DfResult<_>>()?,
+            operators: of_scan.chain(self.operators.iter().map(operator)).collect::<DfResult<_>>()?,
         };
         postcard::to_stdvec(&wire).map_err(malformed)
     }

@@ -53,7 +53,7 @@ fn physical_plan(engine: &Engine, sql: &str, dialect: SqlDialect) -> Option<Arc<
 
 fn fragments(plan: &Arc<dyn ExecutionPlan>) -> Vec<Vec<u8>> {
     match Fragment::of(plan).unwrap() {
-        Some((fragment, _)) => vec![fragment.encode().unwrap()],
+        Some((fragment, _)) => vec![fragment.encode(None).unwrap()],
         None => plan.children().into_iter().flat_map(fragments).collect(),
     }
 }

@@ -7,7 +7,7 @@ use compute::source::{
     RowFilter, ScanColumn, ScanOrder, ScanRequest, TableFilter, TableListRequest, TagCondition, TimeRange,
     TopN,
 };
-use datafusion::common::Result as DfResult;
+use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
 use model::{ClusterLevel, ColumnId, Error, Feature, NEWER_NAMES, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
@@ -128,6 +128,9 @@ pub(super) struct WireTableFilter {
 
 impl WireTableFilter {
     fn encode(filter: &TableFilter) -> DfResult<Self> {
+        if filter.within.is_some() {
+            return internal_err!("a restricted request cannot be sent to another node");
+        }
         let tag = |TagCondition { tag, predicate, schema }: &TagCondition| {
             Ok(WireCondition {
                 reads: *tag,
@@ -153,6 +156,7 @@ impl WireTableFilter {
         };
         let schema = decode_schema(&self.schema)?;
         Ok(TableFilter {
+            within: None,
             names: self.names,
             tags: self.tags.into_iter().map(tag).collect::<DfResult<_>>()?,
             tags_suffice: self.tags_suffice,

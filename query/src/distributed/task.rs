@@ -10,7 +10,7 @@ use compute::function::counter::CONSUMPTION;
 use compute::memory::QueryMemory;
 use compute::operator::steps::SmallDrops;
 use compute::source::{
-    ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
+    RemoteVnode, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
 };
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_err};
@@ -35,6 +35,7 @@ use super::{Dnodes, failure, task_context};
 #[derive(Debug)]
 pub(super) struct StageTasks {
     fragment: Fragment,
+    /// For the tasks that are not restricted.
     encoded: Vec<u8>,
     vnodes: Vec<Arc<dyn VnodeSource>>,
     coordinator: DnodeId,
@@ -48,7 +49,7 @@ impl StageTasks {
         coordinator: DnodeId,
         context: Arc<TaskContext>,
     ) -> DfResult<Self> {
-        Ok(Self { encoded: fragment.encode()?, fragment, vnodes, coordinator, context })
+        Ok(Self { encoded: fragment.encode(None)?, fragment, vnodes, coordinator, context })
     }
 
     /// The node of each task.
@@ -68,7 +69,7 @@ enum Role {
     /// Stands for all tasks in the coordinator's plan.
     Stage(Arc<StageTasks>),
     /// A task on its way to another node.
-    Outgoing(Arc<StageTasks>, VgroupId),
+    Outgoing(Arc<StageTasks>, RemoteVnode),
     /// A task on the coordinator, which shares the query's context.
     Local(Arc<TaskContext>),
     /// A task of another node's query.
@@ -96,9 +97,7 @@ impl TaskExec {
             return internal_err!("a stage has no task {index}");
         };
         Ok(Arc::new(match vnode.remote() {
-            Some(remote) => {
-                Self { input: Arc::clone(plan), role: Role::Outgoing(Arc::clone(tasks), remote.vgroup) }
-            }
+            Some(remote) => Self { input: Arc::clone(plan), role: Role::Outgoing(Arc::clone(tasks), remote) },
             None => {
                 let vnode = Arc::new(TaskVnode(Arc::downgrade(vnode).into()));
                 Self { input: tasks.fragment.plan(vnode)?, role: Role::Local(Arc::clone(&tasks.context)) }
@@ -298,16 +297,19 @@ impl PhysicalExtensionCodec for TaskCodec {
         bytes: &mut Vec<u8>,
         _converter: &dyn PhysicalProtoConverterExtension,
     ) -> DfResult<()> {
-        let Some(TaskExec { role: Role::Outgoing(tasks, vgroup), .. }) = node.downcast_ref() else {
+        let Some(TaskExec { role: Role::Outgoing(tasks, remote), .. }) = node.downcast_ref() else {
             return internal_err!("{} is not a task for another node", node.name());
         };
         let task = WireTask {
             coordinator: tasks.coordinator,
-            vgroup: *vgroup,
+            vgroup: remote.vgroup,
             batch_rows: tasks.context.session_config().batch_size(),
         };
         bytes.extend(postcard::to_stdvec(&task).map_err(malformed)?);
-        bytes.extend_from_slice(&tasks.encoded);
+        match &remote.within {
+            Some(tables) => bytes.extend(tasks.fragment.encode(Some(tables))?),
+            None => bytes.extend_from_slice(&tasks.encoded),
+        }
         Ok(())
     }
 

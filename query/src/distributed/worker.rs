@@ -53,7 +53,7 @@ impl WorkerService {
     }
 
     fn route(&self, request: Request<Body>) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        if matches!(request.uri().path(), plain::PATH | plain::BOUNDED_PATH) {
+        if matches!(request.uri().path(), plain::PATH | plain::BOUNDED_PATH | plain::RESTRICTED_PATH) {
             self.plain_scans.clone().serve(request).map(Ok).boxed()
         } else if encoding::is_foreign(request.headers()) {
             let refusal = Status::failed_precondition("the node encodes plans differently");

@@ -71,7 +71,7 @@ impl Cluster {
         let mut vnodes = self.state.vnodes.lock().unwrap();
         let vgroup = VgroupId(u32::try_from(vnodes.len()).unwrap());
         vnodes.push(vnode);
-        Arc::new(RemoteVnode { vgroup, dnode: DnodeId(2) })
+        Arc::new(RemoteVnode { vgroup, dnode: DnodeId(2), within: None })
     }
 }
 

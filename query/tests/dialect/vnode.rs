@@ -124,6 +124,9 @@ fn passing_rows<'r>(
 
 fn filter_passes(table: &MemoryTable, filter: Option<&query::source::TableFilter>) -> Result<bool> {
     let Some(filter) = filter else { return Ok(true) };
+    if filter.within.as_ref().is_some_and(|tables| !tables.contains(table.info.uid)) {
+        return Ok(false);
+    }
     if filter.names.as_ref().is_some_and(|names| !names.contains(&table.info.name)) {
         return Ok(false);
     }

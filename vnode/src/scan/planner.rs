@@ -313,7 +313,7 @@ fn select(state: &VnodeState, request: &ScanRequest, directory: &Directory) -> R
     match (single, filter) {
         (Some(table), None) => Ok(Tables::One(table)),
         (Some(table), Some(_)) => {
-            Candidates::single(directory.clone(), state, table, owner).map(Tables::Candidates)
+            Candidates::single(directory.clone(), state, table, owner, filter).map(Tables::Candidates)
         }
         (None, None) => Ok(Tables::All),
         (None, Some(_)) => Candidates::of(directory.clone(), state, owner, filter).map(Tables::Candidates),

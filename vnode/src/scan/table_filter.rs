@@ -11,7 +11,7 @@ use arrow_select::filter::filter_record_batch;
 use model::invariant::{self, Invariant as _};
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
-use query::source::{ScanColumn, SelectedTable, TableBatches, TableFilter, TagCondition};
+use query::source::{ScanColumn, SelectedTable, TableBatches, TableFilter, TableUids, TagCondition};
 
 use crate::arrays::{evaluate_predicate, names, value_array};
 use crate::propose::no_stable;
@@ -133,7 +133,9 @@ impl Candidates {
     /// Builds the tag index for a filter zone by zone, before the scan takes the state lock.
     pub(crate) fn prepare(state: &RwLock<VnodeState>, stable: TableUid, filter: Option<&TableFilter>) {
         let conditions = conditions(filter);
-        if conditions.is_empty() || filter.is_some_and(|filter| filter.names.is_some()) {
+        if conditions.is_empty()
+            || filter.is_some_and(|filter| filter.names.is_some() || filter.within.is_some())
+        {
             return;
         }
         for at in 0.. {
@@ -144,8 +146,8 @@ impl Candidates {
         }
     }
 
-    /// The children of a super table, narrowed to the filter's table names if it has any. `directory` must be as of
-    /// `state`.
+    /// The children of a super table, narrowed to the filter's table names and permitted tables if it has any.
+    /// `directory` must be as of `state`.
     pub(crate) fn of(
         directory: Directory,
         state: &VnodeState,
@@ -153,16 +155,22 @@ impl Candidates {
         filter: Option<&TableFilter>,
     ) -> Result<Self> {
         let tags = tag_ids(state, stable)?;
-        let tables = match filter.and_then(|filter| filter.names.as_ref()) {
-            Some(names) => {
+        let tables = match (filter.and_then(|filter| filter.names.as_ref()), within(filter)) {
+            (Some(names), _) => {
                 let found = names.iter().filter_map(|name| state.tables.find(name));
                 let mut found: Vec<_> =
                     found.filter(|table| table.stable == Some(stable)).map(|table| table.uid).collect();
+                found.retain(|table| is_permitted(*table, filter));
                 found.sort_unstable();
                 found.dedup();
                 Tables::Named(found)
             }
-            None => {
+            // The index would evaluate the conditions for the values of all tables.
+            (None, Some(within)) => {
+                let mut children = state.tables.finder(stable);
+                Tables::Named(within.as_slice().iter().copied().filter(|uid| children.has(*uid)).collect())
+            }
+            (None, None) => {
                 let conditions = conditions(filter);
                 let zones = (0..).map_while(|at| state.zone(stable, at, conditions).transpose());
                 Tables::Zones(zones.collect::<Result<_>>()?)
@@ -178,9 +186,11 @@ impl Candidates {
         state: &VnodeState,
         table: TableUid,
         owner: TableUid,
+        filter: Option<&TableFilter>,
     ) -> Result<Self> {
         let tags = if table == owner { Vec::new() } else { tag_ids(state, owner)? };
-        Ok(Self { directory, tables: Tables::Named(vec![table]), tags })
+        let tables = Tables::Named(Vec::from_iter(is_permitted(table, filter).then_some(table)));
+        Ok(Self { directory, tables, tags })
     }
 
     /// The order of the tags of each table.
@@ -273,7 +283,9 @@ impl Candidates {
     fn matching(&self, filter: Option<&TableFilter>) -> Matching {
         let mut matching = Matching { tables: Vec::new(), is_exact: filter.is_none_or(|f| f.tags_suffice) };
         match &self.tables {
-            Tables::Named(uids) => Matching { tables: uids.clone(), is_exact: filter.is_none() },
+            Tables::Named(uids) => {
+                Matching { tables: uids.clone(), is_exact: filter.is_none_or(|f| f.predicate.is_none()) }
+            }
             Tables::Zones(zones) => {
                 for zone in zones {
                     let Matching { tables, is_exact } = zone.matching(conditions(filter));
@@ -303,6 +315,14 @@ fn passing(
 fn tag_ids(state: &VnodeState, stable: TableUid) -> Result<Vec<ColumnId>> {
     let stable = state.stables.get(stable).ok_or_else(|| no_stable(stable))?;
     Ok(stable.schema.tags.iter().map(|tag| tag.id).collect())
+}
+
+fn within(filter: Option<&TableFilter>) -> Option<&TableUids> {
+    filter?.within.as_ref()
+}
+
+fn is_permitted(table: TableUid, filter: Option<&TableFilter>) -> bool {
+    within(filter).is_none_or(|tables| tables.contains(table))
 }
 
 fn conditions(filter: Option<&TableFilter>) -> &[TagCondition] {

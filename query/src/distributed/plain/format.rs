@@ -11,7 +11,7 @@ use arrow::record_batch::RecordBatch;
 use compute::error::from_datafusion;
 use compute::memory::QueryMemory;
 use compute::operator::scan::{Reading, ScanParts};
-use compute::source::{ScanBounds, ScanColumn, ScanOrder, ScanRequest, TimeRange};
+use compute::source::{ScanBounds, ScanColumn, ScanOrder, ScanRequest, TableUids, TimeRange};
 use datafusion::common::Result as DfResult;
 use model::{ColumnId, Error, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,8 @@ use crate::distributed::task::WireTask;
 pub(in crate::distributed) const PATH: &str = "/worker.WorkerService/TidemarkPlainScan";
 /// Takes a stream's [`ScanBounds`], followed by the same request. Nodes call it from level 12 on.
 pub(in crate::distributed) const BOUNDED_PATH: &str = "/worker.WorkerService/TidemarkBoundedScan";
+/// Takes the only tables that may be read, followed by the same request. Nodes call it from level 12 on.
+pub(in crate::distributed) const RESTRICTED_PATH: &str = "/worker.WorkerService/TidemarkRestrictedScan";
 
 #[derive(Serialize, Deserialize)]
 struct Request {
@@ -97,6 +99,18 @@ pub(super) fn decode_request(bytes: &[u8], is_bounded: bool) -> DfResult<(WireTa
     };
     let (reading, tag_ids) = (wire.reading, wire.tag_ids.into());
     Ok((wire.task, ScanParts { request, output, reading, ordering: Vec::new(), tag_ids, fetch: None }))
+}
+
+/// The message for [`RESTRICTED_PATH`]. It has uids, because another user's table can take over a name.
+pub(super) fn encode_restricted(tables: &TableUids, mut request: Vec<u8>) -> DfResult<Vec<u8>> {
+    let mut bytes = postcard::to_stdvec(tables).map_err(malformed)?;
+    bytes.append(&mut request);
+    Ok(bytes)
+}
+
+/// The tables, and the request that follows them.
+pub(super) fn decode_restricted(bytes: &[u8]) -> DfResult<(TableUids, &[u8])> {
+    postcard::take_from_bytes(bytes).map_err(malformed)
 }
 
 pub(super) fn encode_rows(batch: &RecordBatch) -> Result<Vec<u8>> {

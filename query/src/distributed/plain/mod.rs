@@ -16,7 +16,7 @@ use arrow::record_batch::RecordBatch;
 use compute::error::{from_datafusion, to_datafusion};
 use compute::operator::scan::{Reading, ScanParts, VnodeScan};
 use compute::source::{RemoteVnode, ScanRequest, TableChunks, TableListRequest, VnodeSource};
-use datafusion::common::Result as DfResult;
+use datafusion::common::{Result as DfResult, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -26,7 +26,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use model::{ColumnId, Error, Result};
 
 use self::conditions::Conditions;
-pub(super) use self::format::{BOUNDED_PATH, PATH};
+pub(super) use self::format::{BOUNDED_PATH, PATH, RESTRICTED_PATH};
 pub(super) use self::service::PlainScanService;
 use super::task::WireTask;
 use super::{Distributor, Dnodes as _, Executable};
@@ -74,17 +74,23 @@ impl PlainVnode {
     }
 
     fn fetch(&self, scan: ScanParts) -> DfResult<BoxStream<'static, DfResult<RecordBatch>>> {
-        let (RemoteVnode { vgroup, dnode }, dnodes) = (self.remote, &self.distributor.dnodes);
+        let (RemoteVnode { vgroup, dnode, within }, dnodes) = (self.remote.clone(), &self.distributor.dnodes);
         if dnodes.reads_our_plans(dnode) {
-            let plan = Arc::new(VnodeScan::from_parts(scan, Arc::new(self.remote))?);
+            let plan = Arc::new(VnodeScan::from_parts(scan, Arc::new(self.remote.clone()))?);
             let local = Executable { plan, context: Arc::clone(&self.context) };
             let Executable { plan, context } = self.distributor.in_stages(local, false)?;
             return Ok(execute_stream(plan, context)?.boxed());
         }
         let batch_rows = self.context.session_config().batch_size();
-        let path = if scan.request.bounds.is_some() { BOUNDED_PATH } else { PATH };
+        let is_bounded = scan.request.bounds.is_some();
         let request =
             format::encode_request(WireTask { coordinator: dnodes.id(), vgroup, batch_rows }, scan)?;
+        let (path, request) = match (within, is_bounded) {
+            (None, false) => (PATH, request),
+            (None, true) => (BOUNDED_PATH, request),
+            (Some(tables), false) => (RESTRICTED_PATH, format::encode_restricted(&tables, request)?),
+            (Some(_), true) => return internal_err!("a stream reads a restricted source"),
+        };
         Ok(client::scan(Arc::clone(dnodes), dnode, path, request).map_err(to_datafusion).boxed())
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use compute::error::from_datafusion;
 use compute::memory::Budget;
+use compute::source::RestrictedSource;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -18,7 +19,9 @@ use tonic::server::{Grpc, ServerStreamingService};
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-use super::format::{BOUNDED_PATH, decode_request, encode_end, encode_rows};
+use super::format::{
+    BOUNDED_PATH, RESTRICTED_PATH, decode_request, decode_restricted, encode_end, encode_rows,
+};
 use crate::distributed::failure;
 use crate::distributed::fragment::Fragment;
 use crate::distributed::task::TaskCodec;
@@ -42,20 +45,24 @@ impl PlainScanService {
             let codec = ProstCodec::<Vec<u8>, Vec<u8>>::default();
             let mut server = Grpc::new(codec).max_decoding_message_size(REQUEST_BYTES_MAX);
             server
-                .server_streaming(
-                    Call { is_bounded: request.uri().path() == BOUNDED_PATH, service: self },
-                    request,
-                )
+                .server_streaming(Call { path: request.uri().path().to_owned(), service: self }, request)
                 .await
         })
     }
 
     /// The batches, followed by the [outcome](failure).
-    fn start(&self, request: &[u8], is_bounded: bool) -> DfResult<SendableRecordBatchStream> {
-        let (task, scan) = decode_request(request, is_bounded)?;
+    fn start(&self, request: &[u8], path: &str) -> DfResult<SendableRecordBatchStream> {
+        let (within, request) = match path {
+            RESTRICTED_PATH => decode_restricted(request).map(|(tables, request)| (Some(tables), request))?,
+            _ => (None, request),
+        };
+        let (task, scan) = decode_request(request, path == BOUNDED_PATH)?;
         let fragment = Fragment::of_scan(scan);
         let runtime = RuntimeEnv { memory_pool: self.budget.query(), ..self.runtime.as_ref().clone() };
-        let task = self.codec.incoming(&task, Arc::new(runtime), &|vnode, _| fragment.plan(vnode))?;
+        let task = self.codec.incoming(&task, Arc::new(runtime), &|vnode, _| match &within {
+            Some(tables) => fragment.plan(RestrictedSource::wrap(vnode, tables.clone())),
+            None => fragment.plan(vnode),
+        })?;
         // An incoming task has a context of its own.
         task.execute(0, Arc::new(TaskContext::default()))
     }
@@ -63,7 +70,7 @@ impl PlainScanService {
 
 struct Call {
     service: PlainScanService,
-    is_bounded: bool,
+    path: String,
 }
 
 impl ServerStreamingService<Vec<u8>> for Call {
@@ -74,7 +81,7 @@ impl ServerStreamingService<Vec<u8>> for Call {
     fn call(&mut self, request: Request<Vec<u8>>) -> Self::Future {
         let dnode = self.service.codec.dnodes.id();
         let replies: BoxStream<'static, Result<Vec<u8>>> =
-            match self.service.start(request.get_ref(), self.is_bounded) {
+            match self.service.start(request.get_ref(), &self.path) {
                 Ok(batches) => batches
                     .map(move |batch| match batch {
                         Ok(batch) => encode_rows(&batch),

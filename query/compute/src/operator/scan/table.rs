@@ -106,7 +106,8 @@ impl VnodeTable {
         let (tags, tags_suffice) = tag_conditions(&predicate, &columns, &schema)?;
         let df_schema = DFSchema::try_from(Arc::clone(&schema))?;
         let predicate = physical_expr(&predicate, &df_schema)?;
-        Ok(Some(TableFilter { names, tags, tags_suffice, predicate: Some(predicate), columns, schema }))
+        let predicate = Some(predicate);
+        Ok(Some(TableFilter { within: None, names, tags, tags_suffice, predicate, columns, schema }))
     }
 
     /// `filter` for a vnode to evaluate; `None` if it needs tags or the name too. It may have no column at all,
