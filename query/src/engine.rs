@@ -297,7 +297,7 @@ impl Engine {
 
     /// Plans the query of `key`, and caches the plan if it can. On `None` the caller plans the query as it was written,
     /// so that errors refer to that.
-    fn prepare_shared(&self, key: PlanCacheKey) -> BoxFuture<'_, Option<Prepared>> {
+    fn prepare_shared(&self, mut key: PlanCacheKey) -> BoxFuture<'_, Option<Prepared>> {
         Box::pin(async move {
             let plan = key.plan().ok()?;
             tokio::task::yield_now().await;

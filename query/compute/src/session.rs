@@ -13,7 +13,7 @@ pub struct Session {
     pub database: Option<String>,
     /// Its precision, for `NOW()` without FROM.
     pub precision: Precision,
-    /// `name@host`, as `CURRENT_USER()` shows it.
+    /// `name@host`, as `CURRENT_USER()` shows it. A plan that contains it is cached only for this user.
     pub user: String,
 }
 
@@ -30,9 +30,9 @@ impl Default for Session {
 }
 
 impl Session {
-    /// Whether the sessions are equal apart from the statement time.
+    /// Whether the sessions are equal apart from the statement time and the user, which few plans hold.
     pub fn is_plan_compatible(&self, other: &Self) -> bool {
-        let Self { zone, now_ns: _, database, precision, user } = self;
-        (zone, database, precision, user) == (&other.zone, &other.database, &other.precision, &other.user)
+        let Self { zone, now_ns: _, database, precision, user: _ } = self;
+        (zone, database, precision) == (&other.zone, &other.database, &other.precision)
     }
 }

@@ -31,11 +31,14 @@ const REUSABLE_OPERATORS: &str = "AggregateExec BoundedWindowAggExec ByRuns ByTa
     PartialSortExec PlaceholderRowExec ProjectionExec RepartitionExec RunSortExec SortExec SortExec(TopK) \
     SortPreservingMergeExec StepsExec SummedBlocks UnionExec VnodeScan WindowAggExec YieldExec";
 
-/// Everything that a plan depends on, with the scan parameters taken out.
+/// Everything that a plan depends on, with the scan parameters taken out. Rights are not among that: each statement
+/// binds the plan to its own sources.
 pub(super) struct PlanCacheKey {
     query: Query,
     relations: Relations,
     session: Session,
+    /// Whether the plan is only for the user of `session`. That is assumed until the query has been planned.
+    reads_user: bool,
     /// See [`Parameterized::ordered`].
     ordered_stables: Vec<TableUid>,
     /// The number of columns and tags in `relations`.
@@ -76,6 +79,7 @@ impl PlanCacheKey {
             query,
             relations,
             session: session.clone(),
+            reads_user: true,
             ordered_stables,
             width,
         };
@@ -96,15 +100,19 @@ impl PlanCacheKey {
     }
 
     /// The plan that the queries with this key share.
-    pub(super) fn plan(&self) -> Result<Plan> {
-        plan_parameterized(&self.query, &self.relations, &self.session, &self.ordered_stables)
+    pub(super) fn plan(&mut self) -> Result<Plan> {
+        let plan = plan_parameterized(&self.query, &self.relations, &self.session, &self.ordered_stables)?;
+        self.reads_user = plan.reads_user;
+        Ok(plan)
     }
 
+    /// Whether the plan that is cached under this key serves `other`.
     fn matches(&self, other: &Self) -> bool {
         self.width == other.width
             && self.query == other.query
             && self.ordered_stables == other.ordered_stables
             && self.session.is_plan_compatible(&other.session)
+            && (!self.reads_user || self.session.user == other.session.user)
             && self.relations.is_plan_compatible(&other.relations)
     }
 }

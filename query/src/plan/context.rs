@@ -71,9 +71,7 @@ impl<'a> Context<'a> {
         swap_shared();
         let planned = plan(&inner);
         swap_shared();
-        if inner.bind.is_single_use() {
-            self.bind.forbid_caching();
-        }
+        self.bind.include(&inner.bind);
         planned
     }
 

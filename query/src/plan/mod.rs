@@ -98,6 +98,8 @@ pub struct Plan {
     pub(crate) vnodes: usize,
     /// Whether it may hold its statement's time or a random generator, and so must not be cached.
     pub(crate) single_use: bool,
+    /// Whether it may hold the name of its user, and so must not be shared with others.
+    pub(crate) reads_user: bool,
     /// Whether the query or one of its views is in standard SQL.
     pub(crate) has_standard: bool,
     pub(crate) counts_zero: bool,
@@ -164,6 +166,7 @@ pub(crate) fn plan_parameterized(
     let mut plan = plan_in(&cx, query)?;
     if let Some(query) = query.standard() {
         plan.single_use = cx.bind.is_single_use() || standard::reads_clock(query, session);
+        plan.reads_user = cx.bind.reads_user() || standard::reads_user(query, session);
     }
     Ok(plan)
 }
@@ -191,6 +194,7 @@ fn plan_in(cx: &Context<'_>, query: &Query) -> Result<Plan> {
         columns,
         vnodes: cx.vnodes.get(),
         single_use,
+        reads_user: has_standard || cx.bind.reads_user(),
         has_standard,
         counts_zero,
     })

@@ -80,7 +80,7 @@ pub(crate) use join_keys::EqualityKeys;
 pub(crate) use mark_joins::MarkJoins;
 pub(super) use parameter_types::infer_parameters;
 pub use parameterize::SoleChild;
-pub(crate) use parameterize::{Parameterized, parameterize_standard, reads_clock};
+pub(crate) use parameterize::{Parameterized, parameterize_standard, reads_clock, reads_user};
 pub(crate) use row_query::{RowQuery, plan_row_query};
 
 use compute::expr::Ty;

@@ -26,6 +26,7 @@ pub struct BindContext<'a> {
     pub session: &'a Session,
     copied: Cell<usize>,
     single_use: Cell<bool>,
+    reads_user: Cell<bool>,
     subqueries: RefCell<Vec<(Query, PlannedSubquery)>>,
 }
 
@@ -41,7 +42,13 @@ pub struct PlannedSubquery {
 impl<'a> BindContext<'a> {
     /// The context of a new statement.
     pub fn new(session: &'a Session) -> Self {
-        Self { session, copied: Cell::new(0), single_use: Cell::new(false), subqueries: RefCell::default() }
+        Self {
+            session,
+            copied: Cell::new(0),
+            single_use: Cell::new(false),
+            reads_user: Cell::new(false),
+            subqueries: RefCell::default(),
+        }
     }
 
     /// Copies an operand for a second use and counts it against [`COPIED_MAX`]. Columns and literals are free.
@@ -89,6 +96,23 @@ impl<'a> BindContext<'a> {
     pub(crate) fn now_ns(&self) -> i64 {
         self.forbid_caching();
         self.session.now_ns
+    }
+
+    /// The user of the statement. Reading it keeps other users from sharing the plan.
+    pub(crate) fn user(&self) -> &str {
+        self.reads_user.set(true);
+        &self.session.user
+    }
+
+    /// Whether the plan holds the name of its user.
+    pub fn reads_user(&self) -> bool {
+        self.reads_user.get()
+    }
+
+    /// Takes over the limits on caching of `inner`, whose expressions are part of this statement.
+    pub fn include(&self, inner: &BindContext<'_>) {
+        self.single_use.set(self.single_use.get() || inner.single_use.get());
+        self.reads_user.set(self.reads_user.get() || inner.reads_user.get());
     }
 
     /// Keeps the plan out of the plan cache.

@@ -16,8 +16,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.rewrite("server_version", 0..=0, |_| Ok(text(model::DIALECT_VERSION)));
     registry.rewrite("client_version", 0..=0, |_| Ok(text(model::DIALECT_VERSION)));
     registry.rewrite("server_status", 0..=0, |_| Ok(Typed::new(lit(1_i32), Ty::plain(DataType::Int))));
-    registry.rewrite("current_user", 0..=0, |call| Ok(text(&call.cx.session.user)));
-    registry.rewrite("user", 0..=0, |call| Ok(text(&call.cx.session.user)));
+    registry.rewrite("current_user", 0..=0, |call| Ok(text(call.cx.user())));
+    registry.rewrite("user", 0..=0, |call| Ok(text(call.cx.user())));
     registry.rewrite("timezone", 0..=0, |call| Ok(timezone(call)));
 }
 

@@ -101,12 +101,22 @@ pub(crate) fn parameterize_standard(
 /// Whether the plan of `query` holds the statement's time. The functions that read it are replaced in the syntax tree.
 pub(crate) fn reads_clock(query: &StandardQuery, session: &Session) -> bool {
     const OTHER_NS: i64 = 1_000_000_000_111_111_111;
-    let rewritten = |now_ns| {
-        let (mut tree, session) = (query.query.clone(), Session { now_ns, ..session.clone() });
+    tells_apart(query, [0, OTHER_NS].map(|now_ns| Session { now_ns, ..session.clone() }))
+}
+
+/// As [`reads_clock`], for the name of the user.
+pub(crate) fn reads_user(query: &StandardQuery, session: &Session) -> bool {
+    tells_apart(query, ["one", "other"].map(|user| Session { user: user.to_owned(), ..session.clone() }))
+}
+
+/// Whether `query` is rewritten differently in the two sessions.
+fn tells_apart(query: &StandardQuery, [one, other]: [Session; 2]) -> bool {
+    let rewritten = |session: Session| {
+        let mut tree = query.query.clone();
         let times = TimeTypes { zone: session.zone, precision: session.precision };
         syntax::rewrite(&mut tree, &session, times).ok().map(|()| tree)
     };
-    rewritten(0).zip(rewritten(OTHER_NS)).is_none_or(|(one, other)| one != other)
+    rewritten(one).zip(rewritten(other)).is_none_or(|(one, other)| one != other)
 }
 
 fn placeholder_name(index: usize) -> String {
