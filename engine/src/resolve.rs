@@ -1,5 +1,7 @@
 //! Resolves table names: super tables from the catalog cache, other tables from their vgroup.
 
+pub(crate) mod matching_children;
+
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};

@@ -73,6 +73,7 @@ pub use propose::{
 };
 pub use record::{ChangeAttempt, Fence, FenceOwner, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};
+pub use scan::{MatchRequest, Matches};
 pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{
     Direction, GroupOffsets, Migrated, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions,

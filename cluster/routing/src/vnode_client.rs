@@ -68,6 +68,12 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// needs [`model::Feature::TagDigests`].
     fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>>;
 
+    /// The children that match the condition of a grant. It needs [`model::Feature::TableGrants`].
+    fn matching_children<'a>(
+        &'a self,
+        request: &'a vnode::MatchRequest,
+    ) -> BoxFuture<'a, Result<vnode::Matches>>;
+
     /// Finds the leader, where queries scan this vgroup.
     fn locate(&self) -> BoxFuture<'_, Result<Location>>;
 

@@ -1,6 +1,8 @@
 //! Turns the scan requests of queries into scans of the store.
 
 mod frozen;
+mod grant_filter;
+mod matching;
 mod misfits;
 mod parts;
 mod pinned;
@@ -9,6 +11,8 @@ mod planner;
 mod table_filter;
 
 pub(crate) use frozen::freeze;
+pub(crate) use matching::find_matches;
+pub use matching::{MatchRequest, Matches};
 pub(crate) use misfits::{misfits, unparsed_text};
 pub(crate) use parts::split;
 pub(crate) use pinned::PinnedVnode;

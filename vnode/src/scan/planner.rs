@@ -7,7 +7,7 @@ use arrow_schema::{DataType, Field, Schema};
 use datafusion::physical_plan::SendableRecordBatchStream;
 use futures::TryStreamExt;
 use model::invariant::Invariant as _;
-use model::{Code, ColumnId, Error, Result, TableUid};
+use model::{Code, ColumnId, Error, Result, TableSchema, TableUid};
 use query::memory::QueryMemory;
 use query::source::{
     ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter,
@@ -15,7 +15,7 @@ use query::source::{
 };
 
 use super::planned_types::planned_schema;
-use super::table_filter::{Candidates, Directory};
+use super::table_filter::{Candidates, Directory, TABLES_PER_LOCK};
 use crate::background::LastCacheLoader;
 use crate::propose::{DeletePlan, vgroup_split};
 use crate::replica::Replica;
@@ -69,6 +69,22 @@ impl ScanPlanner {
         let state = self.replica.state.read();
         self.check_not_retired(&state)?;
         Candidates::of(Directory::new(&self.replica.state, &state, stable), &state, stable, filter)
+    }
+
+    /// The current schema of a super table.
+    pub(super) fn schema(&self, stable: TableUid) -> Option<Arc<TableSchema>> {
+        self.replica.state.read().stables.get(stable).map(|stable| Arc::clone(&stable.schema))
+    }
+
+    /// The names of those of `tables` that are still known.
+    pub(super) fn names(&self, tables: &[TableUid]) -> Result<Vec<String>> {
+        let mut names = Vec::with_capacity(tables.len());
+        for chunk in tables.chunks(TABLES_PER_LOCK) {
+            let state = self.replica.state.read();
+            names.extend(chunk.iter().filter_map(|uid| state.tables.name(*uid)).map(str::to_owned));
+            state.tables.check()?;
+        }
+        Ok(names)
     }
 
     pub(crate) fn size(&self, stable: TableUid) -> StableSize {

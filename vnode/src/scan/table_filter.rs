@@ -19,7 +19,7 @@ use crate::state::{Matching, VnodeState, Zone};
 use crate::store::{FoundTables, TableDirectory};
 
 /// Tables read per acquisition of the state lock.
-const TABLES_PER_LOCK: usize = 4_096;
+pub(super) const TABLES_PER_LOCK: usize = 4_096;
 /// A lookup of at least this many tables of a zone makes it keep their tags.
 const KEYED_TABLES_MIN: usize = if cfg!(test) { 2 } else { 256 };
 
@@ -198,6 +198,11 @@ impl Candidates {
         &self.tags
     }
 
+    /// The version of the schema that has those tags.
+    pub(super) const fn schema_version(&self) -> SchemaVersion {
+        self.directory.schema
+    }
+
     /// Yields the matching tables in chunks, in uid order. `filter` must be the one that the candidates were built
     /// with.
     pub(crate) fn passing(
@@ -275,6 +280,25 @@ impl Candidates {
         let mut uids = Vec::new();
         for chunk in self.passing(filter) {
             uids.extend(chunk?.iter().map(|table| table.uid));
+        }
+        Ok(uids)
+    }
+
+    /// Like [`Self::matching_uids`], with `passes` in place of the filter's predicate.
+    pub(super) fn deciding_with(
+        self,
+        filter: &TableFilter,
+        passes: &dyn Fn(&SelectedTable) -> bool,
+    ) -> Result<Vec<TableUid>> {
+        let Matching { tables, is_exact } = self.matching(Some(filter));
+        if is_exact && filter.tags_suffice {
+            return Ok(tables);
+        }
+        let mut uids = Vec::new();
+        for chunk in tables.chunks(TABLES_PER_LOCK) {
+            uids.extend(
+                self.directory.tables(chunk)?.iter().filter(|table| passes(table)).map(|table| table.uid),
+            );
         }
         Ok(uids)
     }

@@ -5,6 +5,7 @@ mod backlogs;
 mod check;
 mod discard;
 mod drop_losses;
+mod matching;
 mod numbered;
 mod orders;
 mod repair;

@@ -8,6 +8,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Alert::clear_condition", Some(Feature::AlertClauses)),
     ("Alert::column", Some(Feature::AlertClauses)),
     ("Call::ChildrenByDigest", Some(Feature::TagDigests)),
+    ("Call::MatchingChildren", Some(Feature::TableGrants)),
     ("Call::IntactFrom", Some(Feature::LossCalls)),
     ("Call::DropLosses", Some(Feature::LossCalls)),
     ("Call::ConfirmDrop", Some(Feature::LossCalls)),

@@ -177,6 +177,13 @@ impl VnodeClient for LocalVnode {
         Box::pin(async move { self.current_tables().await?.children_by_digest(request).await })
     }
 
+    fn matching_children<'a>(
+        &'a self,
+        request: &'a vnode::MatchRequest,
+    ) -> BoxFuture<'a, Result<vnode::Matches>> {
+        Box::pin(async move { self.current_tables().await?.matching_children(request).await })
+    }
+
     fn locate(&self) -> BoxFuture<'_, Result<Location>> {
         Box::pin(async move { Ok(Location::Local(Arc::<Vnode>::clone(self.current_tables().await?))) })
     }

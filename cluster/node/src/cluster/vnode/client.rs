@@ -227,6 +227,19 @@ impl VnodeClient for ClusterVnode {
         })
     }
 
+    fn matching_children<'a>(
+        &'a self,
+        request: &'a vnode::MatchRequest,
+    ) -> BoxFuture<'a, Result<vnode::Matches>> {
+        Box::pin(async move {
+            self.peers.metadata().level().require(Feature::TableGrants)?;
+            let call = || Ok(Call::MatchingChildren(Protobuf(request.clone())));
+            let local =
+                |vnode: Arc<LocalVnode>| async move { vnode.matching_children(request).await.map(Protobuf) };
+            self.on_leader(call, local).await.map(|reply| reply.0)
+        })
+    }
+
     fn locate(&self) -> BoxFuture<'_, Result<Location>> {
         Box::pin(async move {
             let attempt = |leader| async move {

@@ -90,6 +90,8 @@ pub(super) enum Call {
     ConfirmDrop(Protobuf<DropLosses>),
     /// The reply is a `DigestReply`.
     ChildrenByDigest(Protobuf<DigestCall>),
+    /// The reply is a `Matches` message.
+    MatchingChildren(Protobuf<vnode::MatchRequest>),
 }
 
 /// The first message of a stream, sent with its vgroup.

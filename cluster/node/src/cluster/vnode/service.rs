@@ -74,6 +74,9 @@ impl PeerHandler for VnodeService {
                     let request = DigestRequest { stable, digests, includes_generated };
                     encode(&Protobuf(DigestReply { names: vnode.children_by_digest(&request).await? }))
                 }
+                Call::MatchingChildren(Protobuf(request)) => {
+                    encode(&Protobuf(vnode.matching_children(&request).await?))
+                }
                 Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
                 Call::FindRow(search) => encode(&vnode.find_row(search).await?),
                 Call::Commit(commits) => encode(&vnode.commit(commits).await?),
