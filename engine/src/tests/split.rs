@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, TimestampMillisecondArray};
+use model::grant::{Comparison, Constant, Operand, TagCondition};
 use model::{Code, DatabaseInfo, Origin, VgroupId, Zone};
 use proto::write::{TableName, TableRun, WriteBlock};
 use query::parser::GUESSED_KEY_COMMENT;
+use query::source::TableListRequest;
+use routing::Location;
 use vnode::{ClaimMode, TableDdl};
 
 use super::{Fixture, for_60_tables};
@@ -52,6 +55,37 @@ async fn statements_follow_their_tables_through_a_split() {
     }
     assert_eq!(db.sql("SELECT TAGS tbname FROM s WHERE k = -1").await, ["a1"]);
     assert_eq!(db.sql("SELECT COUNT(*) FROM s").await, ["59"]);
+}
+
+#[tokio::test]
+async fn the_tables_of_a_grant_are_found_and_read_through_a_split() {
+    let db = Fixture::new().await;
+    db.sql(&for_60_tables("CREATE TABLE", "a# USING s TAGS (#) ")).await;
+    let stable = db.engine.cache.catalog().database("d").unwrap().stables.get("s").unwrap().uid;
+    let (operand, value) = (Operand::Tag("k".to_owned()), Constant::Int(40));
+    let condition = TagCondition::Compare { operand, comparison: Comparison::Lt, value };
+    let expected = BTreeSet::from_iter((0..40).map(|table| format!("a{table}")));
+
+    for method in ["matching_children", "lookup_tables"] {
+        db.split_during(method, db.layout().vgroups[0]);
+        let tables = db.engine.matching_tables(&db.layout(), stable, &condition).await.unwrap();
+        assert_eq!(tables.len(), expected.len(), "{method}");
+        assert_eq!(BTreeSet::from_iter(tables.iter().map(|table| table.name.clone())), expected, "{method}");
+    }
+
+    // The list outlives the layout in which it was made.
+    let children = db.engine.matching_children(&db.layout(), stable, &condition).await.unwrap();
+    db.sql(&format!("SPLIT VGROUP {}", db.layout().vgroup_of("a1").unwrap())).await;
+    assert_eq!(db.layout().vgroups.len(), 6);
+    let mut names = Vec::new();
+    for &vgroup in &db.layout().vgroups {
+        let Ok(Location::Local(source)) = db.engine.vnode(vgroup).unwrap().locate().await else { panic!() };
+        let tables =
+            children.restrict(vgroup, source).tables(TableListRequest { stable, filter: None }).unwrap();
+        names.extend(tables.flat_map(Result::unwrap).map(|table| table.name.to_string()));
+    }
+    names.sort();
+    assert_eq!(names, Vec::from_iter(expected));
 }
 
 #[tokio::test]

@@ -31,6 +31,7 @@ mod plan_cache;
 mod plans;
 mod reference_docs;
 mod refusals;
+mod restricted;
 mod scalars;
 mod sequences;
 mod signed_zeros;

@@ -1,5 +1,7 @@
 //! Reuse of cached plans.
 
+use model::SqlDialect::{Standard, Tdengine};
+
 use crate::oracle::rows;
 use crate::store::Store;
 
@@ -32,5 +34,42 @@ fn cached_plans_answer_as_fresh_ones() {
             let cached = store.query(&sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
             assert_eq!(rows(&cached), rows(&store.query_anew(&sql).unwrap()), "{sql}");
         }
+    }
+}
+
+#[test]
+fn users_share_a_plan_unless_it_holds_their_name() {
+    let mut store = Store::with(
+        "UTC",
+        &[
+            "CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (owner VARCHAR(16))",
+            "CREATE TABLE a USING m TAGS ('ann') b USING m TAGS ('bob@localhost')",
+            "INSERT INTO a VALUES (1000, 1) b VALUES (1000, 2)",
+            "CREATE VIEW mine AS SELECT ts, v FROM m WHERE owner = CURRENT_USER()",
+        ],
+    );
+    for (dialect, sql, is_shared) in [
+        (Tdengine, "SELECT SUM(v) FROM m", true),
+        (Tdengine, "SELECT USER(), v FROM a", false),
+        (Tdengine, "SELECT v FROM m WHERE owner = CURRENT_USER()", false),
+        (Tdengine, "SELECT u FROM (SELECT CURRENT_USER() u FROM a)", false),
+        (Tdengine, "SELECT v FROM mine", false),
+        (Standard, "SELECT sum(v) FROM m", true),
+        (Standard, "SELECT v FROM m WHERE owner = current_user", false),
+        (Standard, "WITH r AS (SELECT session_user AS u FROM a) SELECT u FROM r", false),
+    ] {
+        store.dialect = dialect;
+        let hits = ["ann", "bob", "ann"].map(|user| {
+            store.session.user = format!("{user}@localhost");
+            let before = store.engine.plan_cache_hits();
+            assert_eq!(
+                rows(&store.query(sql).unwrap()),
+                rows(&store.query_anew(sql).unwrap()),
+                "{user}: {sql}"
+            );
+            store.engine.plan_cache_hits() - before
+        });
+        // The store asks each query twice.
+        assert_eq!(hits, [1, 1 + u64::from(is_shared), 2], "{sql}");
     }
 }

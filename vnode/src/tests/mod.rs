@@ -15,6 +15,7 @@ mod expiry;
 mod extension;
 mod full_disk;
 mod generated;
+mod grants;
 mod groups;
 mod holds;
 mod holds_model;

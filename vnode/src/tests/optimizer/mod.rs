@@ -7,6 +7,7 @@ mod fixture;
 mod parts;
 mod probe;
 mod queries;
+mod restricted;
 
 use std::collections::BTreeSet;
 
