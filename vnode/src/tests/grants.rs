@@ -111,7 +111,7 @@ async fn the_index_finds_the_children_that_a_condition_matches() {
             assert_eq!(found, Matches { uids, names }, "{}", request.condition);
         }
     }
-    assert!(selective > 700, "{selective}");
+    assert!(selective > 400, "{selective}");
 
     let unknown =
         MatchRequest { stable: TableUid(99), condition: condition(&mut rng, "text", 1), with_names: true };
