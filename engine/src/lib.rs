@@ -12,7 +12,7 @@
 //! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`], `warm_up`: the requests.
 //! 3. `write`, `ddl`, `select`, `series_search`: writes, schema changes, queries, and the search for a series by its tags.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
-//! 5. `resolve`, `privileges`: name resolution and authorization.
+//! 5. `read_scope`, `resolve`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `load`, `connections`, `compactions`, `running_backups`, `stream_registry`,
 //!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
@@ -36,6 +36,7 @@ mod load;
 mod managed_groups;
 mod prepared;
 mod privileges;
+mod read_scope;
 mod rejected;
 mod request_memory;
 mod resolve;
@@ -75,6 +76,7 @@ pub use load::{Load, LoadKeys};
 pub use managed_groups::Backlog;
 pub use mnode::{ConsumerRow, ConsumerState, TopicKind, TopicMeta};
 pub use prepared::{PreparedStatement, TypedStatement};
+pub use read_scope::ReadScope;
 pub use rejected::{IngestProtocol, RejectedSource};
 pub use request_memory::RequestMemory;
 pub use select::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};

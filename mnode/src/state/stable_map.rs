@@ -80,6 +80,14 @@ impl Stables {
     }
 }
 
+impl FromIterator<Arc<StableInfo>> for Stables {
+    fn from_iter<I: IntoIterator<Item = Arc<StableInfo>>>(stables: I) -> Self {
+        let mut all = Self::default();
+        stables.into_iter().for_each(|stable| all.insert(stable.name.clone(), stable));
+        all
+    }
+}
+
 impl PartialEq for Stables {
     fn eq(&self, other: &Self) -> bool {
         self.by_name.iter().eq(other.by_name.iter())
