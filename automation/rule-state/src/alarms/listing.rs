@@ -7,7 +7,8 @@ use futures::future::BoxFuture;
 use model::rules::{Alarm, Severity};
 use model::{Result, Value};
 
-use super::row::{ALARMS, COLUMNS, Row};
+use super::readable::Readable;
+use super::row::{COLUMNS, Row};
 use super::series::{Named, labels};
 use crate::service::RuleState;
 
@@ -89,14 +90,17 @@ impl AlarmFilter<'_> {
 }
 
 impl RuleState {
-    /// Counts the alarms of the databases that the user may read.
+    /// Counts the alarms that the user may read.
     ///
     /// # Errors
     /// If their vgroup is offline.
     #[inline(never)]
     pub fn count_alarms<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Vec<AlarmCount>>> {
         Box::pin(async move {
-            let Some((readable, values)) = self.readable_alarms(session)? else { return Ok(Vec::new()) };
+            let Some(Readable { condition: readable, values, .. }) = self.readable_alarms(session).await?
+            else {
+                return Ok(Vec::new());
+            };
             let sql = format!(
                 "SELECT `status`, severity, COUNT(*) FROM alarms WHERE {readable} GROUP BY `status`, severity"
             );
@@ -128,7 +132,11 @@ impl RuleState {
         filter: AlarmFilter<'a>,
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            let Some((readable, mut values)) = self.readable_alarms(session)? else { return Ok(0) };
+            let Some(Readable { condition: readable, mut values, .. }) =
+                self.readable_alarms(session).await?
+            else {
+                return Ok(0);
+            };
             let labelled = self.labelled_tables(filter, &readable, &values).await?;
             let sql = format!(
                 "SELECT COUNT(*) FROM alarms WHERE {readable} AND {}",
@@ -156,16 +164,19 @@ impl RuleState {
         positions: Range<usize>,
     ) -> BoxFuture<'a, Result<Vec<ListedAlarm>>> {
         Box::pin(async move {
-            let readable = self.readable_alarms(session)?.filter(|_| !positions.is_empty());
-            let Some((readable, mut values)) = readable else { return Ok(Vec::new()) };
+            let readable = self.readable_alarms(session).await?.filter(|_| !positions.is_empty());
+            let Some(Readable { condition: readable, mut values, details }) = readable else {
+                return Ok(Vec::new());
+            };
             let labelled = self.labelled_tables(filter, &readable, &values).await?;
             let sql = format!(
-                "SELECT {COLUMNS} FROM alarms WHERE {readable} AND {} ORDER BY row_key DESC LIMIT {} OFFSET {}",
+                "SELECT {} FROM alarms WHERE {readable} AND {} ORDER BY row_key DESC LIMIT {} OFFSET {}",
+                COLUMNS.replace("details", &details),
                 filter.condition(&labelled, &mut values),
                 positions.len(),
                 positions.start,
             );
-            let writable = self.alarm_databases(session, |access| access.write);
+            let writable = self.writable_databases(session);
             let mut rows = Vec::new();
             self.read_state_rows(&sql, values, |cells| {
                 rows.extend(Row::read(cells));
@@ -218,20 +229,5 @@ impl RuleState {
             label: label.to_ascii_lowercase(),
         });
         Ok(labelled.collect())
-    }
-
-    /// The condition for the user's alarms, with its parameters. `None` before the first alarm.
-    fn readable_alarms(&self, session: &Session) -> Result<Option<(String, Vec<Value>)>> {
-        session.check_open()?;
-        if ALARMS.find(&self.engine.metadata())?.is_none() {
-            return Ok(None);
-        }
-        Ok(Some(match self.alarm_databases(session, |access| access.read) {
-            None => ("db_id >= 0".to_owned(), Vec::new()),
-            Some(ids) => (
-                format!("db_id IN (-1{})", ", ?".repeat(ids.len())),
-                ids.into_iter().map(Value::Int).collect(),
-            ),
-        }))
     }
 }

@@ -2,6 +2,7 @@
 
 mod events;
 mod listing;
+mod readable;
 mod row;
 mod series;
 mod step;
@@ -10,16 +11,17 @@ mod table;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use engine::service::changed_meanwhile;
 use engine::{Outcome, Session};
 use futures::future::BoxFuture;
-use mnode::Access;
 use model::alert::Details;
 use model::invariant::Invariant as _;
 use model::rules::{ALARM_ACK, Alarm, AlarmAction, Call, CallId, Reply, Request, Uuid};
-use model::{Clock as _, Code, DatabaseInfo, Error, Result, Value};
+use model::{Clock as _, Code, Error, Result, Value};
 
 pub use self::listing::{AlarmCount, AlarmFilter, ListedAlarm};
-use self::row::{ALARMS, COLUMNS, NAME_BYTES_MAX};
+use self::readable::Readable;
+use self::row::{ALARMS, COLUMNS, NAME_BYTES_MAX, number_of};
 pub(crate) use self::row::{NS_PER_MS, Row};
 use self::series::batch_labels;
 pub(crate) use self::series::{JSON_BYTES_MAX, tags_of};
@@ -123,7 +125,7 @@ impl RuleState {
         self.on_state_table::<Alarms>(&nothing).await.map(drop)
     }
 
-    /// SHOW ALARMS: those of the databases that the user may read, newest first.
+    /// SHOW ALARMS: those that the user may read, newest first.
     pub(crate) async fn show_alarms(
         &self,
         session: &Session,
@@ -132,17 +134,16 @@ impl RuleState {
         limit: Option<u64>,
     ) -> Result<Outcome> {
         self.ensure_state_table::<Alarms>().await?;
-        let (mut conditions, mut values) = (vec!["db_id >= 0".to_owned()], Vec::new());
-        if let Some(databases) = self.alarm_databases(session, |access| access.read) {
-            conditions.push(format!("db_id IN (-1{})", ", ?".repeat(databases.len())));
-            values.extend(databases.into_iter().map(Value::Int));
-        }
+        let readable = self.readable_alarms(session).await?;
+        let Readable { condition, mut values, details } =
+            readable.ok_or_else(|| changed_meanwhile(ALARMS.database))?;
+        let mut conditions = vec![condition];
         conditions.extend(is_cleared.map(|is| format!("clear_ts IS {}NULL", if is { "NOT " } else { "" })));
         conditions.extend(like.as_ref().map(|_| "`type` LIKE ?".to_owned()));
         values.extend(like.map(Value::Text));
         let sql = format!(
-            "SELECT id, db_name, originator, `type`, severity, `status`, start_ts, end_ts, ack_ts, clear_ts, details \
-             FROM alarms WHERE {} ORDER BY row_key DESC{}",
+            "SELECT id, db_name, originator, `type`, severity, `status`, start_ts, end_ts, ack_ts, clear_ts, \
+             {details} AS details FROM alarms WHERE {} ORDER BY row_key DESC{}",
             conditions.join(" AND "),
             limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default()
         );
@@ -167,7 +168,7 @@ impl RuleState {
     }
 
     async fn mark_alarm(&self, session: &Session, id: Uuid, mark: Mark) -> Result<Outcome> {
-        let databases = self.alarm_databases(session, |access| access.write);
+        let databases = self.writable_databases(session);
         let answer = self.on_state_table::<Alarms>(&Operation::Mark { id, mark, databases }).await?;
         let Some(Answer { state, is_changed }) = answer.flatten() else {
             return Err(Error::with(Code::AlarmNotExist, format_args!("id={id}"))
@@ -186,10 +187,10 @@ impl RuleState {
         Ok(Outcome::Done)
     }
 
-    /// The databases for which the user's access passes `filter`. `None` for a super user, who has all alarms.
-    fn alarm_databases(&self, session: &Session, filter: fn(Access) -> bool) -> Option<Vec<i64>> {
+    /// The databases whose alarms the user may change. `None` for a super user, who may change all.
+    fn writable_databases(&self, session: &Session) -> Option<Vec<i64>> {
         let is_super = self.engine.metadata().privileges(&session.user).is_super();
-        let databases = (!is_super).then(|| self.engine.visible_databases(session, filter))?;
+        let databases = (!is_super).then(|| self.engine.visible_databases(session, |access| access.write))?;
         Some(databases.iter().map(|database| number_of(&database.info)).collect())
     }
 
@@ -235,8 +236,4 @@ impl RuleState {
 /// Whether Main learns of its changes. It does not for an alarm that is unannounced or private.
 fn has_events(alarm: &Alarm) -> bool {
     Details::parse(&alarm.details).is_none_or(|it| it.unannounced.is_none() && it.private_to.is_none())
-}
-
-fn number_of(database: &DatabaseInfo) -> i64 {
-    i64::from(database.id.0)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, StringArray};
+use model::DatabaseInfo;
 use model::rules::{Alarm, EntityType, Originator, Severity, Uuid};
 use system_logs::Cells;
 pub(super) use system_logs::{ALARM_NAME_BYTES_MAX as NAME_BYTES_MAX, ALARMS};
@@ -48,6 +49,11 @@ impl Row {
         };
         Some(Self { database, alarm })
     }
+}
+
+/// The `db_id` of a database.
+pub(super) fn number_of(database: &DatabaseInfo) -> i64 {
+    i64::from(database.id.0)
 }
 
 /// All columns after the key.

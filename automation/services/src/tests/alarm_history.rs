@@ -10,19 +10,19 @@ use model::{Clock as _, Code};
 use super::{Fixture, PASSWORD, log_in};
 use crate::{AlarmFilter, AlertSupervisor};
 
-const SECOND_NS: i64 = 1_000_000_000;
+pub(super) const SECOND_NS: i64 = 1_000_000_000;
 const MINUTE_MS: i64 = 60_000;
-const DAY_MS: i64 = 1_440 * MINUTE_MS;
-const HOT: &str = "CREATE ALERT hot ON s WHEN v > 5";
+pub(super) const DAY_MS: i64 = 1_440 * MINUTE_MS;
+pub(super) const HOT: &str = "CREATE ALERT hot ON s WHEN v > 5";
 const ANNOUNCED: &str = "details NOT LIKE '%unannounced%'";
-const SUMMARY: &str = "details LIKE '%\"summary\"%'";
+pub(super) const SUMMARY: &str = "details LIKE '%\"summary\"%'";
 
-fn now_ms(f: &Fixture) -> i64 {
+pub(super) fn now_ms(f: &Fixture) -> i64 {
     f.engine.clock().now_ns() / 1_000_000
 }
 
 /// Readings a minute apart, of which the first is true and the next false.
-async fn alternate(f: &Fixture, table: &str, first_ms: i64, count: i64) {
+pub(super) async fn alternate(f: &Fixture, table: &str, first_ms: i64, count: i64) {
     let rows = (0..count).map(|n| format!("({}, {})", first_ms + n * MINUTE_MS, 9 - n % 2 * 9));
     f.sql(&format!("INSERT INTO {table} USING s TAGS (1) VALUES {}", String::from_iter(rows))).await;
 }
@@ -33,7 +33,7 @@ async fn count(f: &Fixture, condition: &str) -> usize {
 }
 
 /// Waits until at least `least` alarms meet `condition`. It lets `step_ns` pass after each attempt.
-async fn await_alarms(f: &Fixture, least: usize, condition: &str, step_ns: i64) {
+pub(super) async fn await_alarms(f: &Fixture, least: usize, condition: &str, step_ns: i64) {
     let polled = async {
         while count(f, condition).await < least {
             f.engine.clock().advance_ns(step_ns);
@@ -247,7 +247,7 @@ async fn a_silenced_alarm_that_ends_in_a_pause_is_never_announced() {
 }
 
 /// Raises the alarm `hot` of a table as a chain does, and returns whether it is new.
-async fn raise_in_chain(f: &Fixture, table: &str) -> bool {
+pub(super) async fn raise_in_chain(f: &Fixture, table: &str) -> bool {
     let (database, name, stable) = ("d".to_owned(), table.to_owned(), "s".to_owned());
     let originator = Arc::new(Originator { entity: EntityType::Device, database, name, stable });
     let action = AlarmAction::Raise { severity: Severity::Major, start_ms: 1, details: "{}".to_owned() };

@@ -24,6 +24,7 @@ mod query_alerts;
 mod random;
 mod rejected_values;
 mod resends;
+mod restricted_alarms;
 mod result_notes;
 mod rule_calls;
 mod session_catalog;
