@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use mnode::DocumentChange;
+use mnode::{Access, DocumentChange};
 use model::cold::ColdSort as _;
 use model::document::{Document, DocumentDraft, DocumentKind};
 use model::{Code, Error, Result};
@@ -78,6 +78,13 @@ impl Engine {
     pub fn may_change_document(&self, session: &Session, document: &Document) -> bool {
         document.is_visible_to(&session.user)
             && self.cache.metadata().privileges(&session.user).require_owner(&document.owner).is_ok()
+            && (document.kind != DocumentKind::Dashboard || self.may_save_dashboards(session))
+    }
+
+    /// Every user sees all dashboards, so a user whose only access is by grants on tables cannot add to them.
+    #[must_use]
+    pub fn may_save_dashboards(&self, session: &Session) -> bool {
+        !self.visible_databases(session, Access::any).is_empty() || self.read_scopes(session).is_empty()
     }
 
     /// Stores a new document that the user owns.
@@ -137,6 +144,13 @@ impl Engine {
     async fn change_document(&self, session: &Session, change: DocumentChange) -> Result<()> {
         session.check_open()?;
         if let DocumentChange::Create { draft, .. } | DocumentChange::Save { draft, .. } = &change {
+            if draft.kind == DocumentKind::Dashboard && !self.may_save_dashboards(session) {
+                return Err(Error::with(
+                    Code::NoPrivilege,
+                    "saving a dashboard needs READ or WRITE on a database",
+                )
+                .hint("ask root to save it, or save a query, which only you see"));
+            }
             draft.check()?;
         }
         self.change_metadata(session, MetadataChange::Document(change)).await

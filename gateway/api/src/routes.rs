@@ -50,6 +50,8 @@ pub fn serve(
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
         .with_state(Gateway { engine: Arc::clone(&engine), services, settings: Arc::clone(&settings) });
+    // The test of restricted users reads the paths from this line, so that no route escapes it.
+    tracing::trace!(?router, "route table");
     let router = check_origins(router, Arc::clone(&settings)).layer(from_fn(monitoring::record_request));
     Box::pin(async move {
         tokio::select! {

@@ -40,8 +40,8 @@ type SeriesByTable = HashMap<String, TimeSeries>;
 /// Takes a compressed `ReadRequest` and returns a compressed `ReadResponse`.
 pub(super) async fn answer(engine: &Engine, session: &Session, database: &str, body: Bytes) -> Result<Bytes> {
     engine.await_metadata().await?;
-    let database =
-        engine.readable_database(session, database).map_err(|error| engine.retry_if_stale(error))?;
+    let scope = engine.read_scope(session, database).map_err(|error| engine.retry_if_stale(error))?;
+    let database = scope.database();
     let body = snappy::decompress(engine, body, REQUEST_BYTES_MAX).await?;
     let (selectors, _pattern_memory) = compile(engine, body).await?;
     let memory = engine.reserve_request(0).await?;
@@ -57,7 +57,7 @@ pub(super) async fn answer(engine: &Engine, session: &Session, database: &str, b
     let mut results = Vec::new();
     for selector in selectors {
         let stables = match selector.required_name() {
-            Some(name) => Vec::from_iter(engine::find_stable(&database, name).map(|found| found.info)),
+            Some(name) => Vec::from_iter(engine::find_stable(database, name).map(|found| found.info)),
             None => database.stables.values().cloned().collect(),
         };
         let mut series = Vec::new();

@@ -11,19 +11,24 @@ use crate::syntax::ast::Page;
 
 /// The databases that the user sees, by name, as release 0.3.0 lists them.
 pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
-    let mut databases = cx.engine.visible_databases(&cx.session, |_| true);
+    let (visible, scopes) =
+        (cx.engine.visible_databases(&cx.session, |_| true), cx.engine.read_scopes(&cx.session));
+    let mut databases = Vec::from_iter(visible.iter().map(|database| database.info.name.as_str()));
+    databases.extend(scopes.iter().map(|scope| scope.info().name.as_str()));
     if databases.is_empty() {
         output.empty_series(Series { name: "databases", tags: &[], columns: &["name".to_owned()] });
         return Ok(());
     }
-    databases.sort_by(|left, right| left.info.name.cmp(&right.info.name));
-    let names: Vec<Value> = databases.iter().map(|database| text(&database.info.name)).collect();
+    databases.sort_unstable();
+    databases.dedup();
+    let names: Vec<Value> = databases.into_iter().map(text).collect();
     write(output, "databases", &["name"], &names, Page::default()).await
 }
 
 /// The default policy, and those that points were written to. All have the options of the database.
 pub(super) async fn policies(cx: &Context, database: Option<&str>, output: &mut Output) -> Result<()> {
-    let database = cx.engine.readable_database(&cx.session, cx.database_or(database)?)?;
+    let scope = cx.engine.read_scope(&cx.session, cx.database_or(database)?)?;
+    let database = scope.database();
     let default = database.info.options.default_policy_name();
     let mut named = source::policies(cx, &database.info.name).await?;
     if named.remove(default) {

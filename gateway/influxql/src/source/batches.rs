@@ -42,8 +42,8 @@ impl<'a> Batches<'a> {
     fn end_with(&mut self, error: Error) -> Result<()> {
         self.rows = None;
         let Measurement { database, stable, .. } = self.measurement;
-        match self.cx.engine.readable_database(&self.cx.session, &database.name) {
-            Ok(database) if database.stable_by_uid(stable.uid).is_none() => Ok(()),
+        match self.cx.engine.read_scope(&self.cx.session, &database.name) {
+            Ok(scope) if scope.database().stable_by_uid(stable.uid).is_none() => Ok(()),
             _ if error.code() == Code::FunctionFailed => {
                 Err(error.hint("if a sum of integers overflows, write sum(field::float)"))
             }

@@ -47,7 +47,7 @@ pub(crate) fn measurements<'a>(
             tokio::task::coop::consume_budget().await;
             // A user who may only delete cannot list the policies.
             if let Some(policy) = policy.filter(|policy| !policy.is_empty())
-                && cx.engine.require_read(&cx.session, database).is_ok()
+                && cx.engine.read_scope(&cx.session, database).is_ok()
                 && checked.insert((database, policy))
             {
                 require_policy(cx, database, policy, &found).await?;
@@ -184,7 +184,9 @@ fn in_catalog(
     purpose: Purpose,
 ) -> Result<Vec<Measurement>> {
     let found = match purpose {
-        Purpose::Select | Purpose::Show => cx.engine.readable_database(&cx.session, database),
+        Purpose::Select | Purpose::Show => {
+            cx.engine.read_scope(&cx.session, database).map(|scope| Arc::clone(scope.database()))
+        }
         Purpose::Delete => cx.engine.require_write(&cx.session, database).and_then(|()| {
             let mut writable = cx.engine.visible_databases(&cx.session, |access| access.write).into_iter();
             writable

@@ -93,7 +93,8 @@ impl Context<'_> {
     /// The database that `public` stands for, unless the user can see one of that name. A connection that was opened
     /// without a database has only the current one.
     pub(super) fn public_schema(&self) -> Option<&str> {
-        let exists = self.engine.require_read_or_write(self.session, PUBLIC).is_ok();
+        let exists = self.engine.require_read_or_write(self.session, PUBLIC).is_ok()
+            || self.engine.read_scope(self.session, PUBLIC).is_ok();
         if exists { Some(PUBLIC) } else { self.login_database.or(self.cx.database.as_deref()) }
     }
 

@@ -26,7 +26,7 @@ impl CopyTo {
         // The query reports a table that is missing or hidden.
         if columns.is_none()
             && let Ok(database) = cx.database_of(&table.name)
-            && engine.require_read(session, database).is_ok()
+            && engine.read_scope(session, database).is_ok()
             && !query::parser::is_system_database(database)
             && let Some(found) = engine.describe_table(session, database, &table.name.name).await?
         {

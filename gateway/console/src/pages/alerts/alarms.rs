@@ -109,7 +109,7 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
     if counts.is_empty() {
         let next_step = html! {
             a href=(Tab::Alerts.path()) { "Alerts" } " and " a href=(Section::Rules.path()) { "rule chains" } " raise them. "
-            "You see those of the databases on which you have READ."
+            "You see those of the tables that you may read."
         };
         return Ok(ui::empty("No alarms", next_step));
     }

@@ -26,7 +26,7 @@ async fn newest(operator: &Operator, statuses: &[&str], count: usize) -> Result<
 
 fn render(active: &[ListedAlarm], cleared: &[ListedAlarm], zone: Zone) -> Markup {
     if active.is_empty() && cleared.is_empty() {
-        return ui::empty("No alarms", "You see those of the databases on which you have READ.");
+        return ui::empty("No alarms", "You see those of the tables that you may read.");
     }
     // An alarm that was cleared between the two reads is in both lists.
     let is_active = |listed: &&ListedAlarm| cleared.iter().all(|other| other.alarm.id != listed.alarm.id);

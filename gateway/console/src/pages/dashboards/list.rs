@@ -46,7 +46,9 @@ async fn render(operator: &Operator) -> Result<Markup> {
                 (ui::table("Dashboards", &["Name", "#Panels", "Owner", "Changed"], rows))
             }
         }
-        div.columns.dashboard-forms { (create_form()) (import_form()) }
+        @if operator.engine.may_save_dashboards(&operator.session) {
+            div.columns.dashboard-forms { (create_form()) (import_form()) }
+        }
     })
 }
 
@@ -54,12 +56,14 @@ async fn render(operator: &Operator) -> Result<Markup> {
 fn first_steps(operator: &Operator) -> Markup {
     let (engine, session) = (&operator.engine, &operator.session);
     let mut names = engine.database_names(session);
-    names.retain(|name| !internal::is_database(name) && engine.require_read(session, name).is_ok());
+    names.retain(|name| !internal::is_database(name) && engine.read_scope(session, name).is_ok());
     let more = names.len().saturating_sub(DATABASES_MAX);
     names.truncate(DATABASES_MAX);
     let may_create_data = engine.metadata().privileges(&session.user).is_super();
     html! {
-        p { "Create one below, or choose Add to dashboard on the " a href=(Section::Query.path()) { "Query page" } "." }
+        @if engine.may_save_dashboards(session) {
+            p { "Create one below, or choose Add to dashboard on the " a href=(Section::Query.path()) { "Query page" } "." }
+        }
         @if !names.is_empty() {
             p {
                 "You can read " (names.join(", ")) @if more > 0 { " and " (more) " more" } ", and see the "

@@ -109,8 +109,8 @@ async fn conditions_in_views(
         if !seen.insert((database.clone(), name.clone())) {
             continue;
         }
-        let catalog = operator.engine.readable_database(&operator.session, &database)?;
-        let definition = &catalog.view(&name)?.definition;
+        let scope = operator.engine.read_scope(&operator.session, &database)?;
+        let definition = &scope.database().view(&name)?.definition;
         let mut query = parse_query_in(&definition.sql, definition.dialect)?;
         let cx = operator.engine.context(Some(database), zone);
         let tables = Table::all_of(operator, &cx, &query).await?;

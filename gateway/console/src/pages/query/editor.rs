@@ -76,7 +76,8 @@ fn editor(operator: &Operator) -> Markup {
                 button.quiet #save type="button" title="Ctrl+S" { "Save" }
                 button.quiet #show-saved type="button" aria-expanded="false" aria-controls="saved" { "Saved queries" }
                 button.quiet #show-history type="button" aria-expanded="false" aria-controls="history" { "History" }
-                button.quiet #add-panel type="button" title="The selection, or else the statement at the cursor" {
+                button.quiet #add-panel type="button" hidden[!operator.engine.may_save_dashboards(&operator.session)]
+                    title="The selection, or else the statement at the cursor" {
                     "Add to dashboard"
                 }
                 label { input #wrap type="checkbox" checked; "Wrap lines" }

@@ -119,7 +119,7 @@ async fn matches(operator: &Operator, text: &str) -> Result<Markup> {
 
 /// The tables whose names are hashes, and whose tags contain `text`.
 async fn tagged(operator: &Operator, database: &str, text: &str) -> Markup {
-    if internal::is_database(database) || operator.engine.require_read(&operator.session, database).is_err() {
+    if internal::is_database(database) || operator.engine.read_scope(&operator.session, database).is_err() {
         return html! {};
     }
     let Ok(names) = labels::search(operator, database, text, PAGE_NAMES + 1).await else {
