@@ -22,6 +22,7 @@ RIGHTS = {
     "anonymous": set(),
     "nobody": set(),
     "reader": {"read"},
+    "restricted": {"read"},
     "writer": {"write"},
     "subscriber": {"subscribe"},
     "operator": {"read", "write", "subscribe"},
@@ -209,7 +210,10 @@ def clients(http, grpc, sql):
     clients = {"anonymous": Client(http, grpc, "", "")}
     for role in RIGHTS.keys() - clients.keys():
         sql(f"CREATE USER {role} PASS '{PASSWORD}'")
-        for right in RIGHTS[role]:
+        if role == "restricted":
+            sql(f"GRANT READ ON plant.t TO {role}")
+            sql(f"GRANT READ ON plant.m WITH k = 'a' TO {role}")
+        for right in RIGHTS[role] if role != "restricted" else []:
             sql(f"GRANT {right} ON {'p' if right == 'subscribe' else 'plant.*'} TO {role}")
         clients[role] = Client(http, grpc, role, PASSWORD)
     return clients

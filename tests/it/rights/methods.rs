@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::people::{PASSWORD, People, ROLES, topic_of};
-use crate::support::{Server, query};
+use crate::support::{Server, query, repository, run};
 
 const CONTRACT: &str = include_str!("../../../proto/proto/tidemark/v1/tidemark.proto");
 
@@ -63,11 +63,11 @@ const METHODS: &[Row] = &[
 const CONSUMER: u64 = 0x7007;
 const GROUP: &str = "g";
 
-/// `Service.Method` of the contract.
-fn contract() -> BTreeSet<String> {
+/// `Service.Method` of a contract.
+fn methods_of(contract: &str) -> BTreeSet<String> {
     let mut service = "";
     let mut methods = BTreeSet::new();
-    for line in CONTRACT.lines().map(str::trim) {
+    for line in contract.lines().map(str::trim) {
         if let Some(rest) = line.strip_prefix("service ") {
             service = rest.split(' ').next().expect("a name");
         } else if let Some(rest) = line.strip_prefix("rpc ") {
@@ -79,7 +79,7 @@ fn contract() -> BTreeSet<String> {
 
 #[test]
 fn every_method_has_its_line() {
-    assert_eq!(contract(), METHODS.iter().map(|(name, _)| (*name).to_owned()).collect());
+    assert_eq!(methods_of(CONTRACT), METHODS.iter().map(|(name, _)| (*name).to_owned()).collect());
 }
 
 /// One user's way in.
@@ -100,7 +100,11 @@ fn detail(error: Option<v1::ErrorDetail>) -> u16 {
 
 impl Caller {
     async fn come(people: &People, role: &str, topic: (&'static str, u64)) -> Self {
-        let address = format!("http://{}", people.server.address());
+        Self::log_in(&people.server, role, topic).await
+    }
+
+    async fn log_in(server: &Server, role: &str, topic: (&'static str, u64)) -> Self {
+        let address = format!("http://{}", server.address());
         let channel = Channel::from_shared(address).expect("an address").connect().await.expect("connected");
         let password = if role == "root" { "taosdata" } else { PASSWORD };
         let login =
@@ -335,6 +339,67 @@ async fn everybody_may_call_what_the_table_says() {
         (Code::InvalidVgroup.number(), Code::InvalidVgroup.number())
     );
     assert_eq!(callers[6].offsets(9_999, held.vgroup).await, Code::TopicNotExist.number());
+}
+
+/// Her grants change only what `Sql.Execute` and `Sql.Complete` return.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restricted_user_may_call_only_what_a_user_without_grants_may() {
+    let people = People::come().await;
+    let setup = [
+        "CREATE TABLE plant.hidden_child USING plant.s TAGS (2)",
+        "CREATE STABLE plant.hidden_stable (ts TIMESTAMP, hidden_column INT) TAGS (hidden_tag INT)",
+        "CREATE VIEW plant.hidden_view AS SELECT v FROM plant.t",
+        "GRANT READ ON plant.s WITH g = 1 TO other",
+        "GRANT READ ON plant.t TO other",
+    ];
+    run(&people.root, &setup).await;
+    let root = Caller::come(&people, "root", ("pumps", 0)).await;
+    assert_eq!(root.subscribe(CONSUMER).await, 0);
+    let held = assigned(&root, CONSUMER).await;
+    for (method, [without_grants, ..]) in METHODS {
+        let user = Caller::come(&people, "other", ("pumps", held.topic)).await;
+        assert_eq!(user.call(method, 0, held).await, *without_grants, "{method}");
+    }
+
+    let user = Caller::come(&people, "other", ("pumps", held.topic)).await;
+    for (caller, sees_all) in [(user, false), (root, true)] {
+        let request = caller.request(v1::CompleteRequest { database: "plant".into() });
+        let names = SqlClient::new(caller.channel).complete(request).await.unwrap().into_inner().names;
+        let has = |name: &str| names.iter().any(|found| found == name);
+        assert!(["plant", "s", "c", "t", "g", "v"].into_iter().all(has), "{names:?}");
+        let hidden = ["gone", "hidden_child", "hidden_stable", "hidden_column", "hidden_tag", "hidden_view"];
+        assert_eq!(hidden.map(has), [sees_all; 6], "{names:?}");
+    }
+}
+
+/// The services of backups, executors and peers. A new one is refused too, or it needs a table like [`METHODS`].
+#[tokio::test]
+async fn a_restricted_user_may_call_no_other_service() {
+    let server = Server::try_start(&[], Some("0123456789abcdef0123456789abcdef")).unwrap();
+    server.sql(&format!(
+        "CREATE DATABASE d; CREATE TABLE d.t (ts TIMESTAMP, v INT); CREATE USER ann PASS '{PASSWORD}'; \
+         GRANT READ ON d.t TO ann"
+    ));
+    let (user, mut count) = (Caller::log_in(&server, "ann", ("", 0)).await, 0);
+    for folder in std::fs::read_dir(repository().join("proto/proto/tidemark")).unwrap() {
+        let folder = folder.unwrap();
+        let name = folder.file_name().into_string().unwrap();
+        if name == "v1" {
+            continue;
+        }
+        let contract = std::fs::read_to_string(folder.path().join(format!("v1/{name}.proto"))).unwrap();
+        for method in methods_of(&contract) {
+            let mut client = tonic::client::Grpc::new(user.channel.clone());
+            client.ready().await.unwrap();
+            let path = format!("/tidemark.{name}.v1.{}", method.replace('.', "/")).parse().unwrap();
+            let codec = tonic_prost::ProstCodec::<(), ()>::default();
+            let refusal = code(client.unary(user.request(()), path, codec).await);
+            let expected = if name == "peer" { Code::ClusterMismatch } else { Code::NoPrivilege };
+            assert_eq!(refusal, expected.number(), "{method}");
+            count += 1;
+        }
+    }
+    assert!(count > 0);
 }
 
 /// A consumer that has the vgroup by its token and not the right any more, and speaks by hand: no row, no commit.

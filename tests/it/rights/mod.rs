@@ -6,4 +6,5 @@
 mod cases;
 mod methods;
 pub mod people;
+mod routes;
 mod statements;
