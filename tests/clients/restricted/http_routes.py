@@ -1,7 +1,7 @@
 """The class of each route of the HTTP port, with the requests that show it.
 
-A request is a method and a route, followed by its parameters. These are the form of a POST to the console, and otherwise
-the query. `{name}` stands for a value that `test_http.py` looks up.
+A request is a method and a route, followed by its parameters. These are the form of a POST to the console, and
+otherwise the query. `{name}` stands for a value that `test_http.py` looks up.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""A database of which the user `ann` may read a part. Whatever is hidden from her has `MARKER` in its name or content."""
+"""A database of which the user `ann` may read a part. All that is hidden has `MARKER` in its name or content."""
 
 import re
 from collections.abc import Callable

@@ -15,7 +15,8 @@ WITH_SCHEMAS = bytes([5 << 3, 1])
 INSERT = "INSERT INTO plant.tariff VALUES (NOW, 1)"
 # They run the commands below, or read no database.
 METHODS = (
-    "handshake get_flight_info poll_flight_info get_schema do_get do_put do_action list_actions list_flights do_exchange"
+    "handshake get_flight_info poll_flight_info get_schema do_get do_put do_action "
+    "list_actions list_flights do_exchange"
 ).split()
 
 

@@ -23,7 +23,7 @@ const CONTAINS: &str = r#"POSITION(? IN LOWER(CONCAT(db_name, '.', originator, '
     ELSE '' END))) > 0"#;
 
 /// Selects alarms.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct AlarmFilter<'a> {
     /// Some of [`Alarm::STATUSES`].
     pub statuses: &'a [&'a str],

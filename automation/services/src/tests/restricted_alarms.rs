@@ -10,16 +10,17 @@ use super::alarm_history::{
 use super::{Fixture, PASSWORD, log_in};
 use crate::{AlarmFilter, AlertSupervisor};
 
-const ALL: AlarmFilter<'_> =
-    AlarmFilter { statuses: &Alarm::STATUSES, severity: None, kind: None, search: "" };
+fn all() -> AlarmFilter<'static> {
+    AlarmFilter { statuses: &Alarm::STATUSES, ..AlarmFilter::default() }
+}
 
 /// The tables of the user's alarms, on which SHOW ALARMS and the calls of the console must agree.
 async fn alarmed(f: &Fixture, session: &Session) -> Vec<String> {
     let (rules, mut shown) = (&f.services.rules, f.column(session, "SHOW ALARMS", 2).await.unwrap());
-    let listed = rules.list_alarms(session, ALL, 0..10_000).await.unwrap();
+    let listed = rules.list_alarms(session, all(), 0..10_000).await.unwrap();
     assert_eq!(Vec::from_iter(listed.iter().map(|it| it.alarm.originator.name.clone())), shown);
     let counted: u64 = rules.count_alarms(session).await.unwrap().iter().map(|it| it.count).sum();
-    let selected = rules.count_selected_alarms(session, ALL).await.unwrap();
+    let selected = rules.count_selected_alarms(session, all()).await.unwrap();
     assert_eq!([counted, selected], [shown.len() as u64; 2]);
     shown.sort();
     shown
@@ -42,9 +43,9 @@ async fn she_reads_the_alarms_of_her_tables_and_changes_none() {
     await_alarms(&f, 5, "db_id > 0", SECOND_NS).await;
 
     assert_eq!(alarmed(&f, &u).await, ["mine"]);
-    let search = AlarmFilter { search: "other", ..ALL };
+    let search = AlarmFilter { search: "other", ..all() };
     assert_eq!(f.services.rules.count_selected_alarms(&u, search).await.unwrap(), 0);
-    let listed = f.services.rules.list_alarms(&u, ALL, 0..9).await.unwrap().remove(0);
+    let listed = f.services.rules.list_alarms(&u, all(), 0..9).await.unwrap().remove(0);
     assert_eq!((listed.alarm.kind.as_str(), listed.may_change), ("hot", false));
     for verb in ["ACK", "CLEAR"] {
         let refusal = f.try_sql(&u, &format!("{verb} ALARM '{}'", listed.alarm.id)).await.unwrap_err();
@@ -104,6 +105,6 @@ async fn she_gets_no_summary_because_it_counts_the_alarms_of_others() {
     let mut expected = Vec::from_iter(f.column(&f.root, "SHOW ALARMS", 10).await.unwrap().iter().map(parse));
     assert!(expected[0].summary.take().is_some());
     assert_eq!(Vec::from_iter(f.column(&u, "SHOW ALARMS", 10).await.unwrap().iter().map(parse)), expected);
-    let listed = f.services.rules.list_alarms(&u, ALL, 0..9).await.unwrap();
+    let listed = f.services.rules.list_alarms(&u, all(), 0..9).await.unwrap();
     assert_eq!(Vec::from_iter(listed.iter().map(|it| parse(&it.alarm.details))), expected);
 }
