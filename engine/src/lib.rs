@@ -12,7 +12,7 @@
 //! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`], `warm_up`: the requests.
 //! 3. `write`, `ddl`, `select`, `series_search`: writes, schema changes, queries, and the search for a series by its tags.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
-//! 5. `read_scope`, `resolve`, `privileges`: name resolution and authorization.
+//! 5. `scoped_tables`, `resolve`, `read_scope`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `load`, `connections`, `compactions`, `running_backups`, `stream_registry`,
 //!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
@@ -43,6 +43,7 @@ mod resolve;
 mod running_backups;
 mod saved_rows;
 mod schemaless_state;
+mod scoped_tables;
 mod select;
 mod series_search;
 pub mod service;

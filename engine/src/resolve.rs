@@ -5,14 +5,13 @@ pub(crate) mod matching_children;
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
-use model::cold::ColdSort as _;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, VgroupId};
 use query::ast::ObjectName;
 use routing::VnodeClient;
 use routing::layout::vgroup_for;
 
 use crate::engine::Engine;
-use crate::session::{Session, StatementContext};
+use crate::session::StatementContext;
 
 /// See [`Engine::route_part`].
 pub type Routed = Result<Arc<dyn VnodeClient>>;
@@ -42,7 +41,7 @@ pub enum Found {
 
 /// The super table that `name` stands for if no table has that name: the only one that has dots where `name` has
 /// underscores. Earlier releases stored the measurement `a.b` as `a_b`, and programs still read it by that name.
-fn dotted_stable<'d>(database: &'d mnode::Database, name: &str) -> Option<&'d Arc<StableInfo>> {
+pub(crate) fn dotted_stable<'d>(database: &'d mnode::Database, name: &str) -> Option<&'d Arc<StableInfo>> {
     let mut stables = dotted_stables(database, name);
     stables.next().filter(|_| stables.next().is_none() && !database.views.contains_key(name))
 }
@@ -138,21 +137,29 @@ impl Engine {
         Box::pin(async move {
             let catalog = self.cache.catalog();
             let entry = catalog.database(database)?;
-            let mut database = Arc::clone(&entry.info);
+            let database = Arc::clone(&entry.info);
             if let Some(stable) = entry.stables.get(name) {
                 return Ok(Some(Found::Stable { database, stable: Arc::clone(stable) }));
             }
-            loop {
-                let vgroup = vgroup_for(&database, name)?;
-                match async { self.vnode(vgroup)?.lookup_tables(&[name]).await }.await {
-                    Ok(mut tables) => {
-                        let table = tables.pop().flatten();
-                        return Ok(table.map(|table| Found::Table(FoundTable { database, vgroup, table })));
-                    }
-                    Err(error) => database = self.await_new_layout(&database, error).await?,
-                }
-            }
+            Ok(self.find_table(database, name).await?.map(Found::Table))
         })
+    }
+
+    /// Looks up a child or normal table. The caller checks privileges first.
+    pub(crate) async fn find_table(
+        &self,
+        mut database: Arc<DatabaseInfo>,
+        name: &str,
+    ) -> Result<Option<FoundTable>> {
+        loop {
+            let vgroup = vgroup_for(&database, name)?;
+            match async { self.vnode(vgroup)?.lookup_tables(&[name]).await }.await {
+                Ok(mut tables) => {
+                    return Ok(tables.pop().flatten().map(|table| FoundTable { database, vgroup, table }));
+                }
+                Err(error) => database = self.await_new_layout(&database, error).await?,
+            }
+        }
     }
 
     /// As [`Self::find`], for a statement that only reads. It also finds `a.b` as `a_b`.
@@ -248,38 +255,5 @@ impl Engine {
         let vnodes = self.online(&database.info.vgroups);
         let answers = join_all(vnodes.iter().map(|vnode| vnode.similar_table_name(name))).await;
         answers.into_iter().find_map(|answer| answer.ok().flatten())
-    }
-
-    /// Names for tab completion that the user may see: all databases, and the tables, views and columns of `database`.
-    #[inline(never)]
-    pub fn completions<'a>(&'a self, session: &'a Session, database: &'a str) -> BoxFuture<'a, Vec<String>> {
-        Box::pin(async move {
-            const NAMES_MAX: usize = 10_000;
-            let visible = self.visible_databases(session, |_| true);
-            let mut names: Vec<String> = visible.iter().map(|database| database.info.name.clone()).collect();
-            if let Some(current) = visible.iter().find(|visible| visible.info.name == database)
-                && self.require_read(session, database).is_ok()
-            {
-                names.extend(current.views.keys().cloned());
-                for stable in current.stables.values() {
-                    names.push(stable.name.clone());
-                    names.extend(
-                        stable.schema.columns.iter().chain(&stable.schema.tags).map(|c| c.name.clone()),
-                    );
-                }
-                for vnode in self.online(&current.info.vgroups) {
-                    match vnode.list_tables(TableUid::default(), NAMES_MAX).await {
-                        Ok(tables) => names.extend(tables.iter().map(|table| table.name.clone())),
-                        // Other vgroups may have no leader either, and each would take seconds to say so.
-                        Err(error) if error.code() == Code::NotLeader => break,
-                        Err(_) => {}
-                    }
-                }
-            }
-            names.cold_sort();
-            names.dedup();
-            names.truncate(NAMES_MAX);
-            names
-        })
     }
 }

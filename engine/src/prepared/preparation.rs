@@ -13,7 +13,7 @@ use query::plan::infer_parameters;
 use super::returns_rows;
 use super::typed::{Body, InsertValues, Template, TypedStatement};
 use crate::engine::Engine;
-use crate::select::Purpose;
+use crate::select::{Expansion, Purpose};
 use crate::session::{Session, StatementContext};
 use crate::write::InsertSelect;
 
@@ -152,7 +152,9 @@ impl Engine {
         mut types: Types,
     ) -> BoxFuture<'a, Result<Types>> {
         Box::pin(self.cache.guard(async move {
-            let relations = self.relations(session, cx, query.unbound(), purpose).await?;
+            let relations = self
+                .expand_relations(session, cx, query.unbound(), purpose, &mut Expansion::default())
+                .await?;
             let session = self.plan_session(session, cx);
             let infer = async move {
                 infer_parameters(query.unbound(), &relations, &session, &mut types).map(|()| types)

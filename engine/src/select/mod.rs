@@ -1,5 +1,6 @@
 //! SELECT and EXPLAIN: resolves a query's tables and hands it to the query runtime.
 
+mod granted_sources;
 mod information_schema;
 mod listing;
 mod numeric_text;
@@ -10,7 +11,7 @@ mod view_expansion;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::BoxFuture;
 use model::{Backoff, Code, Error, Precision, Result, TableKind, VgroupId};
 use query::ast::{ObjectName, Query};
 use query::distributed::is_transient;
@@ -28,6 +29,7 @@ pub(crate) use self::slips::find_slips;
 pub(crate) use self::view_expansion::{Expansion, hidden_source};
 use crate::engine::Engine;
 use crate::execution::outcome::{Outcome, ResultStream};
+use crate::read_scope::ReadScope;
 use crate::resolve::Found;
 use crate::session::{Session, StatementContext};
 use crate::system;
@@ -89,11 +91,11 @@ impl Engine {
                     (outcome, None) => outcome,
                 }
             };
-            self.with_retries(session, cx, &query, start).await
+            self.with_retries(session, cx, &query, Expansion::default, start).await
         })
     }
 
-    /// Starts a stream's query of its source, which reads within `bounds` instead of KEEP.
+    /// Starts a stream's query of its source, which reads within `bounds` instead of KEEP. It refuses a restricted user.
     #[inline(never)]
     pub fn select_within<'a>(
         &'a self,
@@ -107,7 +109,7 @@ impl Engine {
                 let session = self.plan_session(session, cx);
                 self.queries.start(QueryRequest { query, relations, session, bounds: bounds.clone() })
             };
-            self.with_retries(session, cx, &query, start).await
+            self.with_retries(session, cx, &query, Expansion::unrestricted, start).await
         })
     }
 
@@ -117,6 +119,7 @@ impl Engine {
         session: &Session,
         cx: &StatementContext,
         query: &Query,
+        expansion: fn() -> Expansion,
         attempt: impl Fn(Query, Relations) -> F,
     ) -> Result<T> {
         let (mut deadline, mut backoff) =
@@ -127,7 +130,7 @@ impl Engine {
         loop {
             let admission = if needs_catalog { Some(self.cache.admit().await?) } else { None };
             // This waits for leaders by itself, so its errors are final.
-            let relations = match self.relations_to_scan(session, cx, query).await {
+            let relations = match self.relations_to_scan(session, cx, query, expansion()).await {
                 Ok(relations) => relations,
                 Err(error) => return Err(explain_failure(admission, error).await),
             };
@@ -157,17 +160,27 @@ impl Engine {
         session: &'a Session,
         cx: &'a StatementContext,
         query: &'a Query,
+        mut expansion: Expansion,
     ) -> BoxFuture<'a, Result<Relations>> {
         Box::pin(async move {
             if let Some(child) = SoleChild::of(query)
                 && let database = cx.database_of(child.table)?
                 && !system::is_system(database)
-                && let Some(table) =
-                    self.stored_relation(session, database, child.table, Purpose::Read, Some(child)).await?
+                && let Some(table) = self
+                    .stored_relation(
+                        session,
+                        database,
+                        child.table,
+                        Purpose::Read,
+                        Some(child),
+                        &mut expansion,
+                    )
+                    .await?
             {
                 return Ok(Relations { known: vec![(child.table.clone(), table)] });
             }
-            let mut relations = self.relations(session, cx, query, Purpose::Read).await?;
+            let mut relations =
+                self.expand_relations(session, cx, query, Purpose::Read, &mut expansion).await?;
             relations.split_vnodes(self.queries.parallelism);
             Ok(relations)
         })
@@ -195,11 +208,21 @@ impl Engine {
         query: Query,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            let explain = |query, relations| {
+            let lines = |analyze, query: Query, relations: Relations| {
                 let session = self.plan_session(session, cx);
                 self.queries.explain(analyze, move || query::plan::plan(&query, &relations, &session))
             };
-            Outcome::text([("QUERY_PLAN", self.with_retries(session, cx, &query, explain).await?)])
+            let explain = |query: Query, relations: Relations| async move {
+                let is_restricted = |table: &Relation| table.vnodes.iter().any(|vnode| vnode.is_restricted());
+                if !analyze || !relations.known.iter().any(|(_, relation)| relation.reads(&is_restricted)) {
+                    return Outcome::text([("QUERY_PLAN", lines(analyze, query, relations).await?)]);
+                }
+                // The metrics of a scan count files, blocks and bytes that also hold the rows of other tables.
+                lines(true, query.clone(), relations.clone()).await?;
+                let outcome = Outcome::text([("QUERY_PLAN", lines(false, query, relations).await?)])?;
+                Ok(outcome.with_rows_note("the query has run, but its metrics need READ on the whole table"))
+            };
+            self.with_retries(session, cx, &query, Expansion::default, explain).await
         })
     }
 
@@ -211,7 +234,8 @@ impl Engine {
         query: Query,
     ) -> BoxFuture<'a, Result<Vec<OutputColumn>>> {
         Box::pin(self.cache.guard(async move {
-            let relations = self.relations(session, cx, &query, Purpose::Read).await?;
+            let relations =
+                self.expand_relations(session, cx, &query, Purpose::Read, &mut Expansion::default()).await?;
             self.planned_columns(session, cx, query, relations).await
         }))
     }
@@ -236,20 +260,19 @@ impl Engine {
 
     /// The session as the planner sees it.
     pub fn plan_session(&self, session: &Session, cx: &StatementContext) -> query::plan::Session {
-        let metadata = self.cache.metadata();
         // A client can name any database, and must not learn even the precision of one that is hidden from it.
-        let privileges = metadata.privileges(&session.user);
-        let database = cx.database.as_deref().and_then(|name| privileges.database(name).ok());
+        let scope = cx.database.as_deref().and_then(|name| self.visible_scope(session, name).ok());
         query::plan::Session {
             zone: cx.zone,
             now_ns: cx.now_ns,
             database: cx.database.clone(),
-            precision: database.map_or(Precision::Ms, |database| database.info.options.precision),
+            precision: scope.map_or(Precision::Ms, |scope| scope.info().options.precision),
             user: format!("{}@localhost", session.user),
         }
     }
 
-    /// Authorizes and resolves every table of a query.
+    /// Authorizes and resolves every table of a query that outlives its statement, or changes rows. It refuses a restricted
+    /// user.
     #[inline(never)]
     pub fn relations<'a>(
         &'a self,
@@ -259,11 +282,11 @@ impl Engine {
         purpose: Purpose,
     ) -> BoxFuture<'a, Result<Relations>> {
         Box::pin(async move {
-            self.expand_relations(session, cx, query, purpose, &mut Expansion::default()).await
+            self.expand_relations(session, cx, query, purpose, &mut Expansion::unrestricted()).await
         })
     }
 
-    /// As [`Self::relations`], for a query that may itself belong to a view.
+    /// Authorizes and resolves every table of a query, which may itself belong to a view.
     pub(crate) fn expand_relations<'a>(
         &'a self,
         session: &'a Session,
@@ -280,7 +303,7 @@ impl Engine {
                     self.system_table(session, database, &name.name, expansion.needs_rows().then_some(query))
                         .await?
                 } else if let Some(table) =
-                    self.stored_relation(session, database, &name, purpose, None).await?
+                    self.stored_relation(session, database, &name, purpose, None, expansion).await?
                 {
                     // A table that a write has created under the name of a view hides the view.
                     table
@@ -288,10 +311,10 @@ impl Engine {
                     let references = query.tables().into_iter().filter(|other| **other == name).count();
                     match self.view_relation(session, cx, &name, references, expansion).await? {
                         Some(view) => view,
-                        None => return Err(self.missing_relation(database, &name, purpose).await),
+                        None => return Err(self.missing_relation(session, database, &name, purpose).await),
                     }
                 } else {
-                    return Err(self.missing_relation(database, &name, purpose).await);
+                    return Err(self.missing_relation(session, database, &name, purpose).await);
                 };
                 relations.insert(name, relation);
             }
@@ -299,7 +322,8 @@ impl Engine {
         })
     }
 
-    /// Authorizes and resolves one table, but no view. A system table may come without its rows.
+    /// Authorizes and resolves one table, but no view. A system table may come without its rows. It refuses a restricted
+    /// user.
     pub(crate) fn relation<'a>(
         &'a self,
         session: &'a Session,
@@ -312,20 +336,54 @@ impl Engine {
             if system::is_system(database) {
                 return self.system_table(session, database, &name.name, None).await;
             }
-            match self.stored_relation(session, database, name, purpose, None).await? {
+            let mut expansion = Expansion::unrestricted();
+            match self.stored_relation(session, database, name, purpose, None, &mut expansion).await? {
                 Some(relation) => Ok(relation),
-                None => Err(self.missing_relation(database, name, purpose).await),
+                None => Err(self.missing_relation(session, database, name, purpose).await),
             }
         })
     }
 
-    async fn missing_relation(&self, database: &str, name: &ObjectName, purpose: Purpose) -> Error {
+    async fn missing_relation(
+        &self,
+        session: &Session,
+        database: &str,
+        name: &ObjectName,
+        purpose: Purpose,
+    ) -> Error {
         if purpose == Purpose::Topic && self.is_view(database, &name.name) {
             return Error::with(Code::InvalidTopicQuery, format_args!("{name} is a view"))
                 .hint("create the topic on the table that the view reads")
                 .or_at(name.at.0);
         }
-        self.suggest_table(database, name, no_table(Code::TableNotExist, name)).await
+        match self.visible_scope(session, database) {
+            Ok(scope) => self.explain_missing(&scope, name, no_table(Code::TableNotExist, name)).await,
+            Err(error) => error.or_at(name.at.0),
+        }
+    }
+
+    /// The scope in which a statement finds `name`.
+    fn relation_scope(
+        &self,
+        session: &Session,
+        database: &str,
+        name: &ObjectName,
+        purpose: Purpose,
+        expansion: &Expansion,
+    ) -> Result<ReadScope> {
+        let scope = match purpose {
+            Purpose::Read if expansion.admits_restricted() => self.read_scope(session, database),
+            Purpose::Read | Purpose::Topic => self.readable_database(session, database).map(ReadScope::whole),
+            Purpose::Delete => self
+                .require_write(session, database)
+                .and_then(|()| self.cache.catalog().database(database).cloned().map(ReadScope::whole)),
+        };
+        scope.map_err(|error| match error.code() {
+            Code::DatabaseNotExist => {
+                no_table(Code::DatabaseNotExist, name).hint(error.help()).or_at(name.at.0)
+            }
+            _ => error.or_at(name.at.0),
+        })
     }
 
     /// Authorizes access to `database` and looks up a super, child or normal table in it.
@@ -336,22 +394,14 @@ impl Engine {
         name: &ObjectName,
         purpose: Purpose,
         child: Option<SoleChild<'_>>,
+        expansion: &mut Expansion,
     ) -> Result<Option<Relation>> {
-        let authorized = match purpose {
-            Purpose::Read | Purpose::Topic => self.require_read(session, database),
-            Purpose::Delete => self.require_write(session, database),
-        };
-        authorized.map_err(|error| match error.code() {
-            Code::DatabaseNotExist => {
-                no_table(Code::DatabaseNotExist, name).hint(error.help()).or_at(name.at.0)
-            }
-            _ => error.or_at(name.at.0),
-        })?;
         let mut may_lack_schema = purpose == Purpose::Read && self.cache.may_lack_schemas();
         loop {
+            let scope = self.relation_scope(session, database, name, purpose, expansion)?;
             let found = match purpose {
-                Purpose::Read | Purpose::Topic => self.find_to_read(database, &name.name),
-                Purpose::Delete => self.find(database, &name.name),
+                Purpose::Read | Purpose::Topic => self.find_to_read_in(&scope, &name.name),
+                Purpose::Delete => self.find_in(&scope, &name.name),
             };
             let Some(found) = found.await? else { return Ok(None) };
             let (relation, mut vgroups) = self.relation_of(found)?;
@@ -374,7 +424,7 @@ impl Engine {
                     }
                 }
             }
-            match try_join_all(vgroups.into_iter().map(|vgroup| self.scan_source(vgroup))).await {
+            match self.sources_in(&scope, &relation, &vgroups, &mut expansion.granted).await {
                 Ok(vnodes) => return Ok(Some(Relation { vnodes, ..relation })),
                 Err(error) => self.await_new_layout(&relation.database, error).await?,
             };

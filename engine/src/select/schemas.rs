@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use mnode::{Access, Database};
+use mnode::Access;
 use model::limits::NAME_TYPE;
 use model::{ColumnDef, DataType, DatabaseInfo, Result, TableInfo, TableKind, TableSchema, TableUid, Zone};
 use query::ast::ObjectName;
@@ -16,8 +16,10 @@ use routing::layout::vgroup_for;
 
 use super::{Expansion, Listing, Purpose};
 use crate::engine::Engine;
+use crate::read_scope::ReadScope;
+use crate::scoped_tables::PAGE_TABLES;
 use crate::session::Session;
-use crate::system::{PAGE_TABLES, TableType, sees_sources};
+use crate::system::TableType;
 
 /// The parts of a [`SchemaDescription`] that take work to collect.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,20 +28,20 @@ pub struct SchemaRequest<'a> {
     pub tables: bool,
     /// The columns of views, each of which has to be planned.
     pub view_columns: bool,
-    /// The sizes of data files, if the user has SYSINFO.
+    /// The sizes of data files, if the user has SYSINFO and is not restricted.
     pub sizes: bool,
     /// The names of child tables to add to the tables.
     pub children: &'a [String],
 }
 
-/// A database that the user may read or write.
+/// A database in which the user may read or write something.
 #[derive(Clone, Debug)]
 pub struct SchemaDescription {
     /// Its name and options.
     pub database: Arc<DatabaseInfo>,
     /// The user who created it, and who owns its tables.
     pub owner: String,
-    /// What the user may do in it.
+    /// What the user may do with its `relations`.
     pub access: Access,
     /// The size of its data files.
     pub bytes: Option<u64>,
@@ -102,8 +104,8 @@ impl RelationDescription {
 }
 
 impl Engine {
-    /// The databases that the user may read or write, in name order. The cost does not depend on the number of child
-    /// tables.
+    /// The databases in which the user may read or write something, in name order. The cost does not depend on the number
+    /// of child tables.
     ///
     /// # Errors
     /// If a vgroup fails that is not known to be offline.
@@ -116,22 +118,25 @@ impl Engine {
         Box::pin(async move {
             let metadata = self.cache.metadata();
             let mut schemas = Vec::new();
-            for database in self.visible_databases(session, Access::any) {
-                let privileges = metadata.privileges(&session.user);
-                let has_sizes = request.sizes && privileges.sees_system();
+            for scope in self.listed_scopes(session, Access::any) {
+                let (database, privileges) = (scope.database(), metadata.privileges(&session.user));
+                let has_sizes = request.sizes && privileges.sees_system() && !scope.is_restricted();
+                let access = match scope.is_restricted() {
+                    true => Access { read: true, write: false },
+                    false => privileges.access(database),
+                };
                 let mut schema = SchemaDescription {
                     database: Arc::clone(&database.info),
                     owner: database.creator.clone(),
-                    access: privileges.access(&database),
+                    access,
                     bytes: None,
                     relations: Vec::new(),
                 };
                 let sizes = if has_sizes { self.file_sizes(&database.info).await? } else { None };
                 schema.bytes = sizes.as_ref().map(|sizes| sizes.values().sum());
                 if request.tables {
-                    let mut relations =
-                        self.stored_tables(&database, request.children, sizes.as_ref()).await?;
-                    self.add_views(session, &database, request.view_columns, &mut relations).await;
+                    let mut relations = self.stored_tables(&scope, request.children, sizes.as_ref()).await?;
+                    self.add_views(session, &scope, request.view_columns, &mut relations).await;
                     schema.relations = relations.into_values().collect();
                 }
                 schemas.push(schema);
@@ -159,12 +164,12 @@ impl Engine {
 
     async fn stored_tables(
         &self,
-        database: &Database,
+        scope: &ReadScope,
         children: &[String],
         sizes: Option<&BTreeMap<TableUid, u64>>,
     ) -> Result<BTreeMap<String, RelationDescription>> {
         let bytes = |uid: TableUid| sizes.map(|sizes| sizes.get(&uid).copied().unwrap_or_default());
-        let mut relations = BTreeMap::new();
+        let (database, mut relations) = (scope.database(), BTreeMap::new());
         for stable in database.stables.values() {
             let comment = stable.comment.as_ref();
             let relation =
@@ -172,7 +177,7 @@ impl Engine {
             relations
                 .insert(stable.name.clone(), RelationDescription { bytes: bytes(stable.uid), ..relation });
         }
-        for table in self.normal_and_named_tables(&database.info, children).await? {
+        for table in self.normal_and_named_tables(scope, children).await? {
             let (table_type, schema, bytes) = match &table.kind {
                 TableKind::Normal { schema } => (TableType::Normal, schema, bytes(table.uid)),
                 TableKind::Child { stable, .. } => match database.stable_by_uid(*stable) {
@@ -189,26 +194,25 @@ impl Engine {
 
     async fn normal_and_named_tables(
         &self,
-        database: &DatabaseInfo,
+        scope: &ReadScope,
         names: &[String],
     ) -> Result<Vec<Arc<TableInfo>>> {
-        let mut tables = Vec::new();
+        let (database, mut tables) = (scope.info(), Vec::new());
         for vnode in self.online(&database.vgroups) {
             let mut first = TableUid::default();
             loop {
                 let page = vnode.list_normal_tables(first, PAGE_TABLES).await?;
                 let next = page.get(PAGE_TABLES - 1).map(|last| TableUid(last.uid.0.saturating_add(1)));
-                tables.extend(page);
+                tables.extend(page.into_iter().filter(|table| scope.has_without_condition(table)));
                 let Some(next) = next else { break };
                 first = next;
             }
         }
         let is_online =
             |name: &str| vgroup_for(database, name).is_ok_and(|vgroup| self.vnode(vgroup).is_ok());
-        let named: Vec<_> =
-            names.iter().filter(|name| is_online(name)).map(|name| (database.id, name.as_str())).collect();
+        let named = Vec::from_iter(names.iter().map(String::as_str).filter(|name| is_online(name)));
         if !named.is_empty() {
-            tables.extend(self.lookup_tables(&named).await?.into_iter().flatten());
+            tables.extend(self.tables_in_scope(scope, &named).await?.into_iter().flatten());
         }
         Ok(tables)
     }
@@ -217,17 +221,17 @@ impl Engine {
     async fn add_views(
         &self,
         session: &Session,
-        database: &Database,
+        scope: &ReadScope,
         with_columns: bool,
         relations: &mut BTreeMap<String, RelationDescription>,
     ) {
-        let metadata = self.cache.metadata();
+        let (database, metadata) = (scope.database(), self.cache.metadata());
         for (name, view) in &database.views {
             if relations.contains_key(name) {
                 continue;
             }
             let privileges = metadata.privileges(&session.user);
-            let is_readable = privileges.access(database).read && sees_sources(privileges, view);
+            let is_readable = scope.is_restricted() || privileges.access(database).read;
             let mut columns = Vec::new();
             if with_columns && is_readable {
                 // One view whose table was dropped must not fail the whole listing.
@@ -243,7 +247,8 @@ impl Engine {
                 name: name.clone(),
                 table_type: TableType::View,
                 comment: None,
-                definition: is_readable.then(|| view.definition.sql.clone()),
+                definition: (is_readable && self.sees_sources(session, view))
+                    .then(|| view.definition.sql.clone()),
                 bytes: None,
                 columns: columns.into_iter().map(column).collect(),
             };

@@ -10,9 +10,10 @@ use query::parser::parse_query_in;
 use query::source::{Relation, RelationKind, ResolvedView, error_in_view};
 
 use super::Purpose;
+use super::granted_sources::GrantedTables;
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
-use crate::system::sees_sources;
+use crate::system::is_system;
 
 /// Views within views.
 const DEPTH_MAX: usize = 16;
@@ -29,6 +30,8 @@ pub(crate) struct Expansion {
     uses: usize,
     bytes: usize,
     omits_rows: bool,
+    refuses_restricted: bool,
+    pub(super) granted: GrantedTables,
 }
 
 impl Expansion {
@@ -36,6 +39,16 @@ impl Expansion {
     /// be listed in that table.
     pub(super) fn without_rows() -> Self {
         Self { omits_rows: true, ..Self::default() }
+    }
+
+    /// For a query that needs READ on its databases, because its result must not depend on grants on tables.
+    pub(super) fn unrestricted() -> Self {
+        Self { refuses_restricted: true, ..Self::default() }
+    }
+
+    /// Whether grants on tables suffice.
+    pub(super) const fn admits_restricted(&self) -> bool {
+        !self.refuses_restricted
     }
 
     /// Whether system tables need their rows.
@@ -72,9 +85,14 @@ pub(crate) fn hidden_source() -> Error {
         .hint("a view needs READ on the database of every table that it reads: ask its creator or root")
 }
 
+/// The error that does not say which hidden or missing table a view reads.
+fn hidden_table() -> Error {
+    Error::of(Code::TableNotExist)
+        .hint("a view needs a grant on every table and view that it reads: ask its creator or root")
+}
+
 impl Engine {
-    /// Resolves the view `name` with the user's privileges. `None` if there is no such view. The caller has checked
-    /// READ on its database.
+    /// Resolves the view `name` with the user's privileges. `None` if her scope has no such view.
     pub(super) fn view_relation<'a>(
         &'a self,
         session: &'a Session,
@@ -85,11 +103,19 @@ impl Engine {
     ) -> BoxFuture<'a, Result<Option<Relation>>> {
         async move {
             let metadata = self.cache.metadata();
-            let database = metadata.catalog().database(cx.database_of(name)?)?;
-            let Some(view) = database.views.get(&name.name) else { return Ok(None) };
-            let full_name = format!("{}.{}", database.info.name, name.name);
-            let in_view = |error| error_in_view(error, &full_name, name);
-            if !sees_sources(metadata.privileges(&session.user), view) {
+            let privileges = metadata.privileges(&session.user);
+            let scope = self.read_scope(session, cx.database_of(name)?)?;
+            let Some(view) = scope.view(&name.name) else { return Ok(None) };
+            let database = scope.info();
+            let full_name = format!("{}.{}", database.name, name.name);
+            let in_view = |error: Error| {
+                let names_hidden = error.code() == Code::TableNotExist && !self.sees_sources(session, view);
+                error_in_view(if names_hidden { hidden_table() } else { error }, &full_name, name)
+            };
+            let is_known = |database: &str| {
+                privileges.is_super() || is_system(database) || self.visible_scope(session, database).is_ok()
+            };
+            if !view.definition.sources.iter().all(|source| is_known(&source.database)) {
                 return Err(in_view(hidden_source()));
             }
             let definition = &view.definition;
@@ -99,15 +125,14 @@ impl Engine {
             let query = parse_query_in(&definition.sql, definition.dialect).map_err(in_view)?;
             // `public` means what it meant to the view's creator.
             let is_postgres = definition.sources.iter().all(|source| source.database != ObjectName::PUBLIC);
-            let inner =
-                StatementContext { database: Some(database.info.name.clone()), is_postgres, ..cx.clone() };
+            let inner = StatementContext { database: Some(database.name.clone()), is_postgres, ..cx.clone() };
             let relations = self
                 .expand_relations(session, &inner, &query, Purpose::Read, expansion)
                 .await
                 .map_err(in_view)?;
             expansion.path.pop();
             let kind = RelationKind::View(Arc::new(ResolvedView { name: full_name, query, relations }));
-            Ok(Some(Relation { database: Arc::clone(&database.info), kind, vnodes: Vec::new() }))
+            Ok(Some(Relation { database: Arc::clone(database), kind, vnodes: Vec::new() }))
         }
         .boxed()
     }

@@ -32,11 +32,11 @@ impl Engine {
             if is_system(database) {
                 return self.describe_system_table(session, cx, name).await;
             }
-            self.require_read_or_write(session, database)?;
-            if self.is_view(database, &name.name) && self.find(database, &name.name).await?.is_none() {
+            let scope = self.schema_scope(session, database)?;
+            if scope.view(&name.name).is_some() && self.find_in(&scope, &name.name).await?.is_none() {
                 return describe_columns(&self.view_columns(session, cx, name).await?, "VIEW COL");
             }
-            let found = self.require(cx, name).await?;
+            let found = self.require_in(&scope, name).await?;
             let table_name = (session.bi_mode && matches!(found, Found::Stable { .. })).then(table_name_tag);
             let schema = match found {
                 Found::Stable { stable, .. } => Arc::clone(&stable.schema),
@@ -83,9 +83,8 @@ impl Engine {
     }
 
     pub(super) fn show_create_database(&self, session: &Session, name: &str) -> Result<Outcome> {
-        self.require_visible(session, name)?;
-        let catalog = self.cache.catalog();
-        let info = &catalog.database(name)?.info;
+        let scope = self.visible_scope(session, name)?;
+        let info = scope.info();
         let o = &info.options;
         let mut sql = format!(
             "CREATE DATABASE {} BUFFER {} CACHESIZE {} CACHEMODEL '{}' COMP {} DURATION {} WAL_FSYNC_PERIOD {} \
@@ -145,8 +144,8 @@ impl Engine {
         name: &'a ObjectName,
     ) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
-            self.require_read(session, cx.database_of(name)?)?;
-            let (name, sql) = match self.require(cx, name).await? {
+            let scope = self.read_scope(session, cx.database_of(name)?)?;
+            let (name, sql) = match self.require_in(&scope, name).await? {
                 Found::Stable { database, stable } => {
                     let options = &database.options;
                     let sql = format!(

@@ -25,6 +25,14 @@ impl Engine {
             let in_database = |table, named, what| {
                 listed(named, what).map(|name| Listing::of(table).where_text("db_name", &name))
             };
+            // Grants on tables do not show how the database is stored.
+            let stored = |named, what| {
+                let name = listed(named, what)?;
+                if !system::is_system(&name) {
+                    self.require_visible(session, &name)?;
+                }
+                Ok::<_, Error>(name)
+            };
             let service = |statement| self.hooks.execute(session, cx, statement);
             let listing = match show {
                 Show::SystemTable(table) => Listing::of(table),
@@ -59,9 +67,9 @@ impl Engine {
                     .like("view_name", like)
                     .order_by(&["view_name"]),
                 Show::Tsmas { database } => in_database("ins_tsmas", database, "TSMAS")?,
-                Show::Vgroups { database } => {
-                    in_database("ins_vgroups", database, "VGROUPS")?.order_by(&["vgroup_id"])
-                }
+                Show::Vgroups { database } => Listing::of("ins_vgroups")
+                    .where_text("db_name", &stored(database, "VGROUPS")?)
+                    .order_by(&["vgroup_id"]),
                 Show::Vnodes { dnode } => {
                     self.require_sysinfo(session)?;
                     if !self.dnodes().iter().any(|known| u64::from(known.id.0) == dnode) {
@@ -135,9 +143,9 @@ impl Engine {
                     ]);
                 }
                 Show::ClusterAlive => return self.show_cluster_alive(),
-                Show::Alive { database } => return self.show_alive(&listed(database, "ALIVE")?),
+                Show::Alive { database } => return self.show_alive(&stored(database, "ALIVE")?),
                 Show::DiskInfo { database } => {
-                    return self.show_disk_info(session, &listed(database, "DISK_INFO")?).await;
+                    return self.show_disk_info(session, &stored(database, "DISK_INFO")?).await;
                 }
                 Show::TableDistributed(name) => return self.show_distribution(session, cx, &name).await,
                 Show::CreateDatabase(name) => return self.show_create_database(session, &name),
@@ -172,18 +180,13 @@ impl Engine {
         let name = named.or_else(|| cx.database.clone()).ok_or_else(|| {
             Error::of(Code::DatabaseNotSpecified).hint(format!("USE a database or write SHOW db.{what}"))
         })?;
-        if !system::is_system(&name) {
-            self.require_visible(session, &name)?;
-        }
+        self.check_use(session, &name)?;
         Ok(name)
     }
 
     async fn tags(&self, session: &Session, cx: &StatementContext, name: &ObjectName) -> Result<Listing> {
         let database = cx.database_of(name)?;
-        self.require_read(session, database)?;
-        if self.find_to_read(database, &name.name).await?.is_none() {
-            return Err(self.no_such_table(database, name).await);
-        }
+        self.require_in(&self.read_scope(session, database)?, name).await?;
         Ok(Listing::of("ins_tags").where_text("db_name", database).where_text("table_name", &name.name))
     }
 
@@ -194,10 +197,10 @@ impl Engine {
         tags: Vec<ShownTag>,
         name: ObjectName,
     ) -> Result<Listing> {
-        let database = cx.database_of(&name)?;
-        self.require_read(session, database)?;
-        let Some(Found::Stable { .. }) = self.find_to_read(database, &name.name).await? else {
-            return Err(self.no_such_table(database, &name).await);
+        let scope = self.read_scope(session, cx.database_of(&name)?)?;
+        let Some(Found::Stable { .. }) = self.find_to_read_in(&scope, &name.name).await? else {
+            let missing = Error::with(Code::TableNotExist, &name.name);
+            return Err(self.explain_missing(&scope, &name, missing).await);
         };
         Ok(Listing::tags(name, tags))
     }

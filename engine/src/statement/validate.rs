@@ -67,6 +67,6 @@ impl Engine {
     /// # Errors
     /// As the statement USE.
     pub fn check_use(&self, session: &Session, database: &str) -> Result<()> {
-        if system::is_system(database) { Ok(()) } else { self.require_visible(session, database) }
+        if system::is_system(database) { Ok(()) } else { self.visible_scope(session, database).map(drop) }
     }
 }

@@ -12,7 +12,6 @@ use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::select::{Expansion, Listing, Purpose, hidden_source};
 use crate::session::{Session, StatementContext};
-use crate::system::sees_sources;
 
 impl Engine {
     /// Plans `query` as a check, and stores its text `sql`.
@@ -87,9 +86,10 @@ impl Engine {
         cx: &StatementContext,
         name: &ObjectName,
     ) -> Result<Outcome> {
-        let database = self.readable_database(session, cx.database_of(name)?)?;
+        let scope = self.read_scope(session, cx.database_of(name)?)?;
+        let database = scope.database();
         let view = database.view(&name.name).map_err(|error| error.or_at(name.at.0))?;
-        if !sees_sources(self.cache.metadata().privileges(&session.user), view) {
+        if !self.sees_sources(session, view) {
             return Err(hidden_source());
         }
         // The dialect refuses a name in double quotes, so it cannot give a standard query another meaning.

@@ -9,7 +9,6 @@ use query::ast::{ObjectName, Statement};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
-use crate::system::sees_sources;
 
 /// Views that the note names. The others are counted.
 const NAMES_MAX: usize = 20;
@@ -36,14 +35,12 @@ impl Engine {
             Some(&source.database) == dropped_database
                 || dropped.contains(&(source.database.as_str(), source.name.as_str()))
         };
-        let metadata = self.cache.metadata();
-        let privileges = metadata.privileges(&session.user);
         let mut dependents = Vec::new();
         for database in self.visible_databases(session, |access| access.read) {
             for (name, view) in
                 database.views.iter().filter(|_| Some(&database.info.name) != dropped_database)
             {
-                if view.definition.sources.iter().any(is_dropped) && sees_sources(privileges, view) {
+                if view.definition.sources.iter().any(is_dropped) && self.sees_sources(session, view) {
                     dependents.push(ObjectName::new(Some(database.info.name.as_str()), name));
                 }
             }

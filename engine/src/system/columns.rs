@@ -31,8 +31,9 @@ impl Engine {
                 .resize(rows.bytes()?)
                 .map_err(|error| error.hint("add WHERE db_name = '..' AND table_name = '..'"))
         };
-        let databases = self.visible_databases(session, Access::any);
-        for database in databases.iter().filter(|database| scope.has_database(&database.info.name)) {
+        let databases = self.listed_scopes(session, Access::any);
+        for listed in databases.iter().filter(|listed| scope.has_database(&listed.info().name)) {
+            let database = listed.database();
             for stable in database.stables.values().filter(|stable| scope.has_table(&stable.name)) {
                 push_columns(&mut rows, [&stable.name, &database.info.name, "SUPER_TABLE"], &stable.schema);
                 reserve(&rows)?;

@@ -50,16 +50,16 @@ impl Engine {
                 ("status", "ready".into()),
             ]);
         }
-        let databases = self.visible_databases(session, |_| true);
-        let statuses = Vec::from_iter(databases.iter().map(|database| self.statuses(&database.info.vgroups)));
-        for (database, statuses) in databases.iter().zip(join_all(statuses).await) {
-            let (info, o) = (&database.info, &database.info.options);
+        let scopes = self.listed_scopes(session, |_| true);
+        let statuses = Vec::from_iter(scopes.iter().map(|scope| self.statuses(&scope.info().vgroups)));
+        for (scope, statuses) in scopes.iter().zip(join_all(statuses).await) {
+            let (info, o) = (scope.info(), &scope.info().options);
             let tables: usize = statuses.iter().flatten().map(|status| status.counts.tables).sum();
             table.push([
                 info.name.as_str().into(),
                 Cell::Time(info.create_time_ns),
                 o.vgroups.into(),
-                tables.into(),
+                (!scope.is_restricted()).then_some(tables).into(),
                 o.replica.into(),
                 "on".into(),
                 minutes_text(o.duration_minutes).into(),

@@ -8,6 +8,7 @@ use model::{DatabaseInfo, Result, StableInfo, TableInfo, TableKind, TableSchema}
 
 use super::scope::Scope;
 use crate::engine::Engine;
+use crate::read_scope::ReadScope;
 use crate::resolve::Found;
 use crate::session::Session;
 
@@ -62,12 +63,9 @@ impl TableDescription {
 }
 
 impl Engine {
-    /// The databases that the user may read or write, in name order.
+    /// The databases in which the user may read or write something, in name order.
     pub fn database_names(&self, session: &Session) -> Vec<String> {
-        self.visible_databases(session, Access::any)
-            .iter()
-            .map(|database| database.info.name.clone())
-            .collect()
+        self.listed_scopes(session, Access::any).iter().map(|scope| scope.info().name.clone()).collect()
     }
 
     /// The tables and views of a database whose names pass `filter`, in name order. Empty if the user has no access to it.
@@ -82,10 +80,9 @@ impl Engine {
         filter: &'a (dyn Fn(&str) -> bool + Sync),
     ) -> BoxFuture<'a, Result<Vec<TableDescription>>> {
         Box::pin(async move {
-            let mut databases = self.visible_databases(session, Access::any);
-            databases.retain(|visible| visible.info.name == database);
+            let databases = Vec::from_iter(self.schema_scope(session, database).ok());
             let mut tables = Vec::new();
-            for database in &databases {
+            for database in databases.iter().map(ReadScope::database) {
                 let stables = database.stables.values().filter(|stable| filter(&stable.name));
                 tables.extend(stables.map(|stable| TableDescription::of_stable(database, stable)));
             }
@@ -97,7 +94,7 @@ impl Engine {
             })
             .await?;
             let no_columns = Arc::new(TableSchema::new(Vec::new(), Vec::new()));
-            for database in &databases {
+            for database in databases.iter().map(ReadScope::database) {
                 let views = database.views.keys().filter(|name| filter(name));
                 tables.extend(
                     views.map(|name| TableDescription::new(database, name, TableType::View, &no_columns)),
@@ -113,7 +110,7 @@ impl Engine {
     /// The table with exactly this name.
     ///
     /// # Errors
-    /// If the user may neither read nor write the database.
+    /// If the user may neither read nor write anything in the database.
     #[inline(never)]
     pub fn describe_table<'a>(
         &'a self,
@@ -122,8 +119,7 @@ impl Engine {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<TableDescription>>> {
         Box::pin(self.cache.guard(async move {
-            self.require_read_or_write(session, database)?;
-            let found = self.find(database, name).await?;
+            let found = self.find_in(&self.schema_scope(session, database)?, name).await?;
             let catalog = self.cache.catalog();
             let database = catalog.database(database)?;
             Ok(found.and_then(|found| match found {

@@ -5,6 +5,7 @@ mod clocks;
 mod cluster_statistics;
 mod columns;
 mod compactions;
+mod completions;
 mod connections;
 mod databases;
 mod descriptions;
@@ -51,9 +52,8 @@ pub use overview::{ClusterOverview, NodeOverview, ReplicaOverview, VgroupOvervie
 pub(crate) use scope::Scope;
 pub use table::{Cell, Kind, SystemTable};
 pub use table_search::{TablePage, TableSearch, TableSet};
-pub(crate) use tables::{PAGE_TABLES, lists_tables, system_table_names};
+pub(crate) use tables::{lists_tables, system_table_names};
 pub use unread::{HolderKind, HolderStatus, Unread, UnreadHolds};
-pub(crate) use views::sees_sources;
 
 impl Engine {
     /// A system table as a relation.

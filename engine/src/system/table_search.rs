@@ -10,8 +10,8 @@ use model::{Code, Error, Result, TableKind, TableUid, VgroupId};
 
 use super::descriptions::TableType;
 use super::names::{is_system, table_names};
-use super::tables::PAGE_TABLES;
 use crate::engine::Engine;
+use crate::read_scope::ReadScope;
 use crate::session::Session;
 
 const VGROUPS_AT_ONCE: usize = 8;
@@ -80,7 +80,7 @@ impl Engine {
     /// Finds tables by name. It reads every table's name, but holds only a page for each vgroup that it is reading.
     ///
     /// # Errors
-    /// If the user may neither read nor write the database, or the super table does not exist.
+    /// If the user may neither read nor write anything in the database, or the super table does not exist.
     #[inline(never)]
     pub fn search_tables<'a>(
         &'a self,
@@ -97,8 +97,8 @@ impl Engine {
                 }
                 return Ok(page);
             }
-            self.require_read_or_write(session, search.database)?;
-            let database = self.cache.catalog().database(search.database).cloned()?;
+            let scope = self.schema_scope(session, search.database)?;
+            let database = scope.database();
             if matches!(search.set, TableSet::Catalog | TableSet::All) {
                 database.views.keys().for_each(|name| page.offer(&search, name, TableType::View));
                 database
@@ -108,10 +108,11 @@ impl Engine {
             }
             let parent = match search.set {
                 TableSet::Catalog => return Ok(page),
-                TableSet::ChildrenOf(name) => Some(stable_uid(&database, name)?),
+                TableSet::ChildrenOf(name) => Some(stable_uid(database, name)?),
                 TableSet::Normal | TableSet::All => None,
             };
-            let searches = database.info.vgroups.iter().map(|&id| self.search_vgroup(id, &search, parent));
+            let searches =
+                database.info.vgroups.iter().map(|&id| self.search_vgroup(&scope, id, &search, parent));
             let mut parts = stream::iter(Vec::from_iter(searches)).buffered(VGROUPS_AT_ONCE);
             while let Some(part) = parts.next().await {
                 part.tables.iter().for_each(|(name, table_type)| page.offer(&search, name, *table_type));
@@ -124,19 +125,18 @@ impl Engine {
 
     async fn search_vgroup(
         &self,
+        scope: &ReadScope,
         vgroup: VgroupId,
         search: &TableSearch<'_>,
         parent: Option<TableUid>,
     ) -> TablePage {
-        let (mut page, mut first) = (TablePage::default(), TableUid::default());
+        let (mut page, mut pages) = (TablePage::default(), self.table_pages(scope, vgroup));
         loop {
-            let request = async { self.vnode(vgroup)?.list_tables(first, PAGE_TABLES).await };
-            let Ok(Ok(tables)) = tokio::time::timeout(REQUEST_TIMEOUT, request).await else {
+            let Ok(Ok(tables)) = tokio::time::timeout(REQUEST_TIMEOUT, pages.next()).await else {
                 page.missing_vgroups.push(vgroup);
                 return page;
             };
-            let Some(last) = tables.last() else { return page };
-            first = TableUid(last.uid.0.saturating_add(1));
+            let Some(tables) = tables else { return page };
             for table in &tables {
                 let table_type = match (&table.kind, search.set) {
                     (TableKind::Normal { .. }, TableSet::Normal | TableSet::All) => TableType::Normal,

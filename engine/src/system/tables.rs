@@ -1,19 +1,15 @@
 //! `ins_stables`, `ins_tables` and `ins_tags`.
 
-use std::sync::Arc;
-
 use mnode::{Access, Database};
-use model::{DataType, Result, TableInfo, TableKind, TableUid, VgroupId, minutes_text};
+use model::{DataType, Result, TableInfo, TableKind, VgroupId, minutes_text};
 use query::source::{Relation, RelationKind};
 
 use super::names::table_names;
 use super::scope::Scope;
 use super::table::{Cell, Kind, SystemTable};
 use crate::engine::Engine;
+use crate::read_scope::ReadScope;
 use crate::session::Session;
-
-/// Tables fetched from a vgroup in one request.
-pub(crate) const PAGE_TABLES: usize = 4_096;
 
 /// Whether `relation` is a system table that is collected from the vgroups' tables.
 pub(crate) fn lists_tables(relation: &Relation) -> bool {
@@ -41,15 +37,15 @@ pub(crate) fn system_table_names(database: &str) -> Result<Relation> {
 impl Engine {
     /// One line for each of the user's databases whose table listing is incomplete.
     pub(crate) fn offline_note(&self, session: &Session) -> String {
-        let line = |database: &Arc<Database>| {
-            let offline = database.info.vgroups.iter().filter(|&&vgroup| self.vnode(vgroup).is_err());
+        let line = |scope: &ReadScope| {
+            let offline = scope.info().vgroups.iter().filter(|&&vgroup| self.vnode(vgroup).is_err());
             let (name, vgroups) =
-                (&database.info.name, Vec::from_iter(offline.map(VgroupId::to_string)).join(","));
+                (&scope.info().name, Vec::from_iter(offline.map(VgroupId::to_string)).join(","));
             (!vgroups.is_empty()).then(|| {
                 format!("tables of offline vgroups are not listed: database={name} vgroups={vgroups}")
             })
         };
-        Vec::from_iter(self.visible_databases(session, Access::any).iter().filter_map(line)).join("\n")
+        Vec::from_iter(self.listed_scopes(session, Access::any).iter().filter_map(line)).join("\n")
     }
 
     pub(super) fn ins_stables(&self, session: &Session) -> SystemTable {
@@ -68,7 +64,8 @@ impl Engine {
             ("isvirtual", Kind::Bool),
             ("keep", Kind::Text),
         ]);
-        for database in self.visible_databases(session, Access::any) {
+        for scope in self.listed_scopes(session, Access::any) {
+            let database = scope.database();
             for stable in database.stables.values() {
                 table.push([
                     stable.name.as_str().into(),
@@ -93,25 +90,25 @@ impl Engine {
     /// Calls `row` for every table of these databases that is in scope.
     pub(super) async fn each_table(
         &self,
-        databases: &[Arc<Database>],
+        databases: &[ReadScope],
         scope: Scope<'_>,
         mut row: impl FnMut(&Database, VgroupId, &TableInfo) -> Result<()>,
     ) -> Result<()> {
-        for database in databases.iter().filter(|database| scope.has_database(&database.info.name)) {
+        for listed in databases.iter().filter(|listed| scope.has_database(&listed.info().name)) {
+            let database = listed.database();
             for &vgroup in &database.info.vgroups {
                 // Offline vgroups are left out.
                 let Ok(vnode) = self.vnode(vgroup) else { continue };
                 if let Some(name) = scope.table {
-                    if let Some(table) = vnode.lookup_tables(&[name]).await?.pop().flatten() {
+                    if let Some(table) = vnode.lookup_tables(&[name]).await?.pop().flatten()
+                        && self.is_in_scope(listed, &table).await?
+                    {
                         row(database, vgroup, &table)?;
                     }
                     continue;
                 }
-                let mut first = TableUid::default();
-                loop {
-                    let tables = vnode.list_tables(first, PAGE_TABLES).await?;
-                    let Some(last) = tables.last() else { break };
-                    first = TableUid(last.uid.0.saturating_add(1));
+                let mut pages = self.table_pages(listed, vgroup);
+                while let Some(tables) = pages.next().await? {
                     for table in &tables {
                         row(database, vgroup, table)?;
                     }
@@ -136,7 +133,7 @@ impl Engine {
             ("type", Kind::Text),
             ("keep", Kind::Text),
         ]);
-        self.each_table(&self.visible_databases(session, Access::any), scope, |database, vgroup, table| {
+        self.each_table(&self.listed_scopes(session, Access::any), scope, |database, vgroup, table| {
             let (columns, stable, kind) = match &table.kind {
                 TableKind::Normal { schema } => (schema.columns.len(), None, "NORMAL_TABLE"),
                 TableKind::Child { stable, .. } => {
@@ -168,14 +165,10 @@ impl Engine {
     pub(super) async fn ins_tags(&self, session: &Session, scope: Scope<'_>) -> Result<SystemTable> {
         let mut rows = SystemTable::new(TAG_COLUMNS);
         // Tag values are data, so they take READ.
-        self.each_table(
-            &self.visible_databases(session, |access| access.read),
-            scope,
-            |database, _, table| {
-                push_tags(&mut rows, database, table);
-                rows.bytes().map(drop)
-            },
-        )
+        self.each_table(&self.read_scopes(session), scope, |database, _, table| {
+            push_tags(&mut rows, database, table);
+            rows.bytes().map(drop)
+        })
         .await?;
         Ok(rows)
     }

@@ -1,6 +1,6 @@
 //! `ins_views`.
 
-use mnode::{Access, Privileges, View};
+use mnode::{Access, View, ViewSource};
 use model::SqlDialect;
 
 use super::names::is_system;
@@ -9,7 +9,7 @@ use crate::engine::Engine;
 use crate::session::Session;
 
 impl Engine {
-    /// The query is NULL for a user who may not read the view's database, or may not know of one that it names.
+    /// The query is NULL for a user who may not read the view, or may not know of something that it names.
     pub(super) fn ins_views(&self, session: &Session) -> SystemTable {
         let mut table = SystemTable::new(&[
             ("view_name", Kind::Text),
@@ -24,9 +24,11 @@ impl Engine {
         ]);
         let metadata = self.cache.metadata();
         let privileges = metadata.privileges(&session.user);
-        for database in self.visible_databases(session, Access::any) {
+        for scope in self.listed_scopes(session, Access::any) {
+            let database = scope.database();
+            let may_read = scope.is_restricted() || privileges.access(database).read;
             for (name, view) in &database.views {
-                let shows_query = privileges.access(&database).read && sees_sources(privileges, view);
+                let shows_query = may_read && self.sees_sources(session, view);
                 let kind = match view.definition.dialect {
                     SqlDialect::Tdengine => "NORMAL",
                     SqlDialect::Standard => "STANDARD",
@@ -43,10 +45,14 @@ impl Engine {
         }
         table
     }
-}
 
-/// Whether the user may know of every database that the text of `view` names.
-pub(crate) fn sees_sources(privileges: Privileges<'_>, view: &View) -> bool {
-    let is_visible = |database: &str| is_system(database) || privileges.database(database).is_ok();
-    privileges.is_super() || view.definition.sources.iter().all(|source| is_visible(&source.database))
+    /// Whether the user may know of every database and table that the text of `view` names.
+    pub(crate) fn sees_sources(&self, session: &Session, view: &View) -> bool {
+        let is_visible = |ViewSource { database, name }: &ViewSource| {
+            is_system(database)
+                || self.visible_scope(session, database).is_ok_and(|scope| scope.shows_name(name))
+        };
+        self.cache.metadata().privileges(&session.user).is_super()
+            || view.definition.sources.iter().all(is_visible)
+    }
 }

@@ -20,6 +20,7 @@ mod points_model;
 mod recording;
 mod remote_vnodes;
 mod restore_model;
+mod restricted;
 mod row_reader;
 mod schemaless;
 mod sessions;
