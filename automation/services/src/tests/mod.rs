@@ -25,6 +25,7 @@ mod random;
 mod rejected_values;
 mod resends;
 mod restricted_alarms;
+mod restricted_statements;
 mod result_notes;
 mod rule_calls;
 mod session_catalog;
