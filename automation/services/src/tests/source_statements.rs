@@ -13,9 +13,9 @@ use super::{Fixture, PASSWORD, log_in};
 const CREATE: &str = "CREATE SOURCE plant TYPE MQTT WITH ('filters' = 'a/+, b/#', 'credentials.password' = 'hunter2') \
     INTO s TABLE 't_${topic[1]}' TAGS (k = '${topic[1]}') COLUMNS (v = '$[v]', *) WITH ('timeUnit' = 's')";
 
-/// Has the source `plant`. The list gets every check that the executor receives.
-async fn with_source() -> (Fixture, Arc<Mutex<Vec<Check>>>) {
-    let (fixture, checks) = (Fixture::new().await, Arc::new(Mutex::new(Vec::new())));
+/// The list gets every check that the executor receives.
+pub(super) fn start_executor(fixture: &Fixture) -> Arc<Mutex<Vec<Check>>> {
+    let checks = Arc::new(Mutex::new(Vec::new()));
     let (services, seen) = (Arc::clone(&fixture.services), Arc::clone(&checks));
     tokio::spawn(async move {
         let (session, mut checked) = (services.engine.executor_session(), Vec::new());
@@ -26,6 +26,13 @@ async fn with_source() -> (Fixture, Arc<Mutex<Vec<Check>>>) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     });
+    checks
+}
+
+/// Has the source `plant`, and the checks of its executor.
+async fn with_source() -> (Fixture, Arc<Mutex<Vec<Check>>>) {
+    let fixture = Fixture::new().await;
+    let checks = start_executor(&fixture);
     fixture.sql(CREATE).await;
     (fixture, checks)
 }

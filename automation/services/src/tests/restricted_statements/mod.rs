@@ -15,6 +15,7 @@ use query::parser;
 
 use self::classes::{Class, SYSTEM_TABLES, examples, variant_of};
 use super::alert_runs::await_rows;
+use super::source_statements::start_executor;
 use super::{Fixture, PASSWORD, log_in};
 use crate::AlertSupervisor;
 
@@ -92,6 +93,7 @@ struct Users {
 impl Users {
     async fn new() -> Self {
         let fixture = Fixture::new().await;
+        start_executor(&fixture);
         fixture.sql(&format!("CREATE USER w PASS '{PASSWORD}'")).await;
         let restricted = log_in(&fixture.engine, "u", PASSWORD).await;
         let stranger = log_in(&fixture.engine, "w", PASSWORD).await;
