@@ -87,7 +87,7 @@ pub(crate) fn hidden_source() -> Error {
 
 /// The error that does not say which hidden or missing table a view reads.
 fn hidden_table() -> Error {
-    Error::of(Code::TableNotExist)
+    Error::with(Code::TableNotExist, "one of its sources")
         .hint("a view needs a grant on every table and view that it reads: ask its creator or root")
 }
 
