@@ -357,15 +357,12 @@ async fn a_statement_evaluates_a_condition_once_and_a_child_needs_only_its_vgrou
 #[tokio::test]
 async fn a_table_that_changes_hands_during_a_listing_does_not_show_its_new_tags() {
     let c = Customer::new().await;
+    // With one table there is one lookup, and the change comes between the match and that lookup.
+    c.db.sql("DROP TABLE own2").await;
     let (engine, root) = (c.db.engine.clone(), c.db.root.clone());
     let retag = async move {
         let cx = engine.context(Some("d".into()), Zone::UTC);
-        for table in ["own1", "own2"] {
-            engine
-                .execute(&root, &cx, &format!("ALTER TABLE {table} SET TAG ss_owner = 'secret'"))
-                .await
-                .unwrap();
-        }
+        engine.execute(&root, &cx, "ALTER TABLE own1 SET TAG ss_owner = 'secret'").await.unwrap();
     };
     c.db.router.script.lock().interruption = Some(("lookup_tables", Box::pin(retag)));
     let scope = c.db.engine.read_scope(&c.user, "d").unwrap();

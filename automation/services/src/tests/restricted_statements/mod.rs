@@ -231,3 +231,22 @@ async fn every_system_table_does_what_its_class_says() {
     violations.extend(users.violations(Class::Refused, &internal).await);
     assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
+
+#[tokio::test]
+async fn a_database_of_her_own_lets_no_service_read_her_tables() {
+    let users = Users::new().await;
+    users.fixture.sql("CREATE DATABASE hers VGROUPS 1").await;
+    users.fixture.sql("GRANT ALL ON hers.* TO u").await;
+    users.fixture.sql("CREATE STABLE hers.m (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+    for statement in [
+        "CREATE STREAM fresh INTO hers.sums AS SELECT _wstart, SUM(v) FROM # INTERVAL(1h)",
+        "CREATE MATERIALIZED VIEW hers.hourly AS \
+         SELECT time_bucket('1 hour', ts) AS ts, sum(v) AS total FROM # GROUP BY 1 WITH NO DATA",
+        "CREATE ALERT fresh EVERY 1m AS SELECT COUNT(*) AS n FROM (SELECT v FROM hers.m UNION ALL SELECT v FROM #)",
+    ] {
+        for (source, expected) in [("d.m", Some(Code::PermissionDenied)), ("hers.m", None)] {
+            let answer = users.answer(&users.restricted, &statement.replace('#', source)).await;
+            assert_eq!(answer.code, expected, "{statement} on {source}: {}", answer.note);
+        }
+    }
+}
