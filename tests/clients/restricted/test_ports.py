@@ -1,4 +1,4 @@
-"""A restricted user on the PostgreSQL and MQTT ports, and with `tidemark export`."""
+"""A restricted user with psql, MQTT, InfluxQL and `tidemark export`."""
 
 import os
 import subprocess
@@ -122,3 +122,21 @@ def test_she_saves_a_dashboard_only_with_read_or_write_somewhere(http, sql):
     finally:
         sql(GRANTS[0])
         sql("DROP DASHBOARD bob")
+
+
+def test_influxql_counts_only_her_series_and_lists_only_her_policies(http, sql):
+    def answer(login, statement):
+        return requests.get(f"http://{http}/query", {"db": "plant", "q": statement}, auth=login).json()["results"]
+
+    lines = {"zqx_policy": "kept,ss_customer=zqx v=1", "own_policy": "kept,ss_customer=ann v=1"}
+    for policy, line in lines.items():
+        assert requests.post(f"http://{http}/write?db=plant&rp={policy}", line, auth=ROOT).ok
+    try:
+        assert_filtered(lambda login: answer(login, "SHOW RETENTION POLICIES"), "own_policy")
+        [hidden, missing] = [answer(ANN, f"SELECT * FROM {name}.kept") for name in ["zqx_policy", "zqx_police"]]
+        assert str(hidden).replace("zqx_policy", "zqx_police") == str(missing)
+    finally:
+        sql("DROP STABLE plant.kept")
+    for login, count in [(ANN, 1), (ROOT, 2)]:
+        [result] = answer(login, "SHOW TAG VALUES CARDINALITY FROM meters WITH KEY = site")
+        assert [series["values"] for series in result["series"]] == [[[count]]], result
