@@ -20,6 +20,8 @@ mod composite;
 #[cfg(target_os = "linux")]
 mod console;
 mod crash;
+#[cfg(target_os = "linux")]
+mod customers;
 mod damage;
 mod decimal;
 #[cfg(target_os = "linux")]

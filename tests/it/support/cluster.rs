@@ -76,7 +76,8 @@ impl Cluster {
     /// Starts a node that joins the others, and returns its id.
     pub fn add_node(&mut self) -> u32 {
         let ports = [ReservedPort::new(), ReservedPort::new(), ReservedPort::new(), ReservedPort::new()];
-        let mut proxy = self.options.proxies.then(|| Proxy::new(ports[0].address));
+        let mut proxy =
+            self.options.proxies.then(|| Proxy::new(ports[0].address, self.options.foreign_plans));
         let mut args = self.options.args.clone();
         args.extend(
             [("--grpc", &ports[0]), ("--http", &ports[1])]

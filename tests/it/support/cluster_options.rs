@@ -17,6 +17,8 @@ pub struct ClusterOptions {
     pub fake_clocks: bool,
     /// Advertise each node through a proxy, which `Cluster::cut` needs.
     pub proxies: bool,
+    /// The proxies make each node take the others for a release that encodes plans differently.
+    pub foreign_plans: bool,
     /// The CA file with which `Cluster::connect` uses TLS.
     pub ca_file: Option<String>,
     /// Give each node a Kafka listener, which `Cluster::kafka_servers` needs.
@@ -33,6 +35,7 @@ impl Default for ClusterOptions {
             variables: Vec::new(),
             fake_clocks: false,
             proxies: true,
+            foreign_plans: false,
             ca_file: None,
             kafka: false,
             mqtt: false,

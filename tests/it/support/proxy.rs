@@ -26,13 +26,20 @@ pub struct Proxy {
     target: SocketAddr,
     /// For the bytes to the target, and for those from it.
     blocked: [watch::Sender<BTreeSet<u32>>; 2],
+    changes_plan_encoding: bool,
     listener: Option<JoinHandle<()>>,
 }
 
 impl Proxy {
     /// A proxy that does not listen yet.
-    pub fn new(target: SocketAddr) -> Self {
-        Self { port: ReservedPort::new(), target, blocked: Default::default(), listener: None }
+    pub fn new(target: SocketAddr, changes_plan_encoding: bool) -> Self {
+        Self {
+            port: ReservedPort::new(),
+            target,
+            blocked: Default::default(),
+            changes_plan_encoding,
+            listener: None,
+        }
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -44,7 +51,8 @@ impl Proxy {
         let listener = self.port.listen();
         listener.set_nonblocking(true).expect("a non-blocking socket");
         let blocked = self.blocked.each_ref().map(watch::Sender::subscribe);
-        self.listener = Some(RUNTIME.spawn(accept(listener, self.target, blocked)));
+        self.listener =
+            Some(RUNTIME.spawn(accept(listener, self.target, blocked, self.changes_plan_encoding)));
     }
 
     /// Closes all connections and refuses new ones, as the port of a dead process does.
@@ -69,11 +77,16 @@ impl Drop for Proxy {
     }
 }
 
-async fn accept(listener: std::net::TcpListener, target: SocketAddr, blocked: [Blocked; 2]) {
+async fn accept(
+    listener: std::net::TcpListener,
+    target: SocketAddr,
+    blocked: [Blocked; 2],
+    changes_plan_encoding: bool,
+) {
     let listener = TcpListener::from_std(listener).expect("a listener");
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
-        connections.spawn(forward(client, target, blocked.clone()));
+        connections.spawn(forward(client, target, blocked.clone(), changes_plan_encoding));
         while connections.try_join_next().is_some() {}
     }
 }
@@ -82,9 +95,10 @@ async fn forward(
     mut client: TcpStream,
     target: SocketAddr,
     [senders, receivers]: [Blocked; 2],
+    changes_plan_encoding: bool,
 ) -> std::io::Result<()> {
     let ports = (client.peer_addr()?.port(), client.local_addr()?.port());
-    let link = Link { ports, accepted_at: Instant::now(), inode: OnceCell::new() };
+    let link = Link { ports, accepted_at: Instant::now(), inode: OnceCell::new(), changes_plan_encoding };
     let mut server = TcpStream::connect(target).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -100,6 +114,7 @@ struct Link {
     accepted_at: Instant,
     /// The inode of that socket. It is looked up only once something is blocked.
     inode: OnceCell<Option<String>>,
+    changes_plan_encoding: bool,
 }
 
 impl Link {
@@ -124,6 +139,9 @@ impl Link {
             if length == 0 {
                 return to.shutdown().await;
             }
+            if self.changes_plan_encoding {
+                change_plan_encoding(&mut buffer[..length]);
+            }
             to.write_all(&buffer[..length]).await?;
         }
     }
@@ -134,6 +152,16 @@ impl Link {
         }
         let inode = self.inode.get_or_init(|| socket_inode(self.ports, self.accepted_at)).await;
         inode.as_ref().is_some_and(|inode| pids.iter().any(|&pid| has_socket(pid, inode)))
+    }
+}
+
+/// Changes the value of the header `x-tidemark-plan-encoding` to `10`. HPACK sends it as text only once on a connection.
+fn change_plan_encoding(bytes: &mut [u8]) {
+    /// The name in HPACK's Huffman code, and the length of a value of two digits.
+    const NAME: &[u8] = b"\xf2\xb2\x4d\x21\x69\x1d\x9d\x56\xae\x81\xd4\xb1\x6a\x21\xe4\x35\x53\x7f\x82";
+    const TEN: &[u8] = b"\x08\x3f";
+    if let Some(start) = bytes.windows(NAME.len() + TEN.len()).position(|window| window.starts_with(NAME)) {
+        bytes[start + NAME.len()..][..TEN.len()].copy_from_slice(TEN);
     }
 }
 

@@ -13,7 +13,7 @@ mod rows;
 mod site;
 mod store;
 
-use self::store::Store;
+pub(crate) use self::store::Store;
 
 /// Runs each case against moto and SeaweedFS. A case is in the module before `::`.
 macro_rules! in_buckets {
