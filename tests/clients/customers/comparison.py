@@ -19,6 +19,7 @@ SYSTEM_DATABASES = ("information_schema", "performance_schema")
 # A query that has begun to send rows cannot follow a split, whoever runs it. Its client is told to repeat it.
 SPLIT = "the vgroup has been split"
 NUMERIC_TEXT = "its first values are numbers"
+MARKED = re.compile(rf"\b\w*(?:{MARKER}|{MARKED_NUMBER})\w*", re.IGNORECASE)
 # The codes of a missing privilege or a hidden object, and their SQLSTATEs and messages.
 REFUSAL = re.compile(r"0x0303|0x2644|42501|Insufficient privilege|Permission denied")
 
@@ -131,15 +132,14 @@ def without_shared_facts(answer: Answer) -> Answer:
 
 def marker_in(answer: Answer, request: str) -> str | None:
     """An error or a column's name may repeat what she wrote."""
-    marker = re.compile(rf"\w*(?:{MARKER}|{MARKED_NUMBER})\w*", re.IGNORECASE)
-    typed = {word.lower() for word in marker.findall(request)}
+    typed = {word.lower() for word in MARKED.findall(request)}
     around = f"{answer.columns} {answer.error} {answer.details} {answer.notes}".replace("\\n", " ")
     # A client may cut a long statement in the middle of a word.
-    found = [word for word in marker.findall(around) if not any(word.lower() in own for own in typed)]
+    found = [word for word in MARKED.findall(around) if not any(word.lower() in own for own in typed)]
     if not request.startswith("EXPLAIN"):
-        found += marker.findall(str(answer.rows))
+        found += MARKED.findall(str(answer.rows))
     else:
-        found += [word for word in marker.findall(str(answer.rows)) if word.lower() not in typed]
+        found += [word for word in MARKED.findall(str(answer.rows)) if word.lower() not in typed]
     return f"{found[:3]} in {str(answer)[:400]}" if found else None
 
 
@@ -159,4 +159,6 @@ def lines(answer: Answer, request: Request) -> Counter[str]:
     rows = (", ".join(cell(value) for index, value in enumerate(row) if index not in masked) for row in answer.rows)
     if re.search(r"ORDER BY [^)]*$", request.text):
         rows = (f"{number}: {row}" for number, row in enumerate(rows))
-    return Counter([f"columns {answer.columns}", f"error {answer.error}", f"details {answer.details}", *answer.notes, *rows])
+    return Counter(
+        [f"columns {answer.columns}", f"error {answer.error}", f"details {answer.details}", *answer.notes, *rows]
+    )

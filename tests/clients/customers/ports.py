@@ -77,7 +77,8 @@ class Ports:
             return Answer(error=f"{response.status_code} {reply.pop('code'):#06x} {reply}")
         columns, rows = reply.pop("column_meta"), reply.pop("data")
         del reply["rows"]
-        return Answer([column[0] for column in columns], rows, details=f"{columns} {reply}")
+        notes = [note] if (note := response.headers.get("tidemark-note")) else []
+        return Answer([column[0] for column in columns], rows, None, notes, f"{columns} {reply}")
 
     def command(self, *arguments: str) -> list[str]:
         login = ["-h", self.node.grpc, "-u", self.user, "-p", self.password]

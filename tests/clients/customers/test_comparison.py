@@ -11,6 +11,7 @@ from itertools import cycle
 
 import pytest
 
+from . import pages
 from .comparison import Comparison
 from .ports import Ports, nodes
 from .statements import Generator
@@ -53,6 +54,7 @@ def test_one_node(seed):
     with compared(seed, "VGROUPS 2 CACHEMODEL 'both' SS_KEEPLOCAL 36000d") as comparison:
         root, db = comparison.root, comparison.world.db
         compare_catalog(comparison)
+        comparison.differences += pages.leaks(comparison)
         compare_queries(comparison, "memory")
 
         root.run(f"FLUSH DATABASE {db}")
