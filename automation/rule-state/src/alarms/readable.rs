@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::{ReadScope, Session};
 use model::invariant::Invariant as _;
-use model::rules::EntityType;
+use model::rules::{ALARM_DETAILS_BYTES_MAX, EntityType};
 use model::{Result, StableInfo, TableInfo, Value};
 
 use super::row::{ALARMS, number_of};
@@ -123,7 +123,8 @@ fn details(restricted: &[ReadScope]) -> String {
     }
     format!(
         "CASE WHEN {} AND POSITION('{SUMMARY}' IN details) > 0 \
-         THEN CONCAT(SUBSTRING_INDEX(details, '{SUMMARY}', 1), '}}') ELSE details END",
+         THEN CAST(CONCAT(SUBSTRING_INDEX(details, '{SUMMARY}', 1), '}}') AS VARCHAR({ALARM_DETAILS_BYTES_MAX})) \
+         ELSE details END",
         in_databases(restricted)
     )
 }
