@@ -102,7 +102,8 @@ class Ports:
             return Answer(error=re.sub(r"stdin, line \d+", "stdin", "".join(errors)), details="".join(lines[:-1]))
         notes = [line for line in lines if line.startswith(("note: ", "warning: "))]
         columns, *rows = [*csv.reader(line for line in lines if line not in notes)] or [[]]
-        return Answer(columns, [*rows], notes=notes)
+        # A single NULL is an empty line.
+        return Answer(columns, [row or [""] for row in rows], notes=notes)
 
     def open_socket(self, mode: str) -> Socket:
         socket = Socket(self.node.http)
