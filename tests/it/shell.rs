@@ -127,6 +127,39 @@ fn help_is_a_question_mark_and_tab_knows_what_follows() {
 }
 
 #[test]
+fn tab_completes_a_function_a_column_and_a_stream() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE TABLE d.n (ts TIMESTAMP, energy INT); \
+         INSERT INTO d.n VALUES (now - 1m, 1000) (now, 1234); \
+         CREATE STREAM peaks_by_hour INTO d.p AS SELECT _wstart, MAX(energy) FROM d.n INTERVAL(1h)",
+    );
+    let mut shell = Shell::start(&server);
+    shell.type_in("select incr\t(energy) from d.n where ener\t > 0;\r");
+    shell.read_until(" 234");
+    shell.read_until("tidemark> ");
+    shell.type_in("pause stream pe\t;\r");
+    shell.read_until("peaks_by_hour");
+    shell.read_until("tidemark> ");
+    shell.type_in("exit\r");
+    shell.read_to_end();
+    assert!(!shell.shown.contains("error["), "{}", shell.shown);
+}
+
+#[test]
+fn a_wide_result_is_printed_as_records_only_on_a_terminal() {
+    let server = Server::start();
+    let sql = "select repeat('a', 50) as one, repeat('b', 50) as two;";
+    let mut shell = Shell::start(&server);
+    shell.type_in(&format!("{sql}\rexit\r"));
+    shell.read_to_end();
+    let [one, two] = ["a", "b"].map(|letter| letter.repeat(50));
+    assert!(shell.shown.contains(&format!("one | {one}\r\ntwo | {two}\r\n")), "{}", shell.shown);
+    let piped = String::from_utf8(server.run("sql", &["-s", sql]).stdout).unwrap();
+    assert!(piped.contains(&format!(" {one} | {two}\n")), "{piped}");
+}
+
+#[test]
 fn ctrl_c_ends_the_printing_and_nothing_later() {
     const ROWS: usize = 30_000;
     let server = Server::start();

@@ -13,6 +13,7 @@ use text::{Style, cell, csv};
 
 pub use json::{json_row, unique_names};
 use table::Table;
+pub use width::terminal_width;
 use width::width;
 
 /// How rows are printed.
@@ -38,6 +39,7 @@ pub struct Printer<W> {
     /// Rows are shown at once, rather than looked at first to align them well.
     live: bool,
     raw_text: bool,
+    width_max: Option<usize>,
     names: Vec<String>,
     table: Table,
     row: u64,
@@ -52,6 +54,7 @@ impl<W: Write> Printer<W> {
             zone,
             live: false,
             raw_text: false,
+            width_max: None,
             names: Vec::new(),
             table: Table::default(),
             row: 0,
@@ -77,6 +80,13 @@ impl<W: Write> Printer<W> {
         self
     }
 
+    /// Prints a table that is wider than `width_max` with one value on each line.
+    #[must_use]
+    pub const fn fit_to(mut self, width_max: Option<usize>) -> Self {
+        self.width_max = width_max;
+        self
+    }
+
     /// Begins a result.
     ///
     /// # Errors
@@ -85,7 +95,7 @@ impl<W: Write> Printer<W> {
         self.names = unique_names(columns.iter().map(|column| column.name.as_str()));
         self.row = 0;
         match self.format {
-            Format::Table => self.table = Table::new(columns, self.live),
+            Format::Table => self.table = Table::new(columns, self.live, self.width_max),
             Format::Csv => {
                 let names = columns.iter().map(|column| csv::text_field(&column.name, self.raw_text));
                 csv::write_line(&mut self.out, names)?;
@@ -250,6 +260,37 @@ mod tests {
                 " 1970-01-01 00:00:00.000 | 10.25 |                 NULL | NULL         |                    7\n",
             )
         );
+    }
+
+    #[test]
+    fn a_table_that_does_not_fit_becomes_records() {
+        let (columns, batch) = sample();
+        let fitted = |format, width_max| {
+            let mut printer = Printer::new(Vec::new(), format, Zone::UTC).fit_to(Some(width_max));
+            printer.begin(&columns).unwrap();
+            printer.rows(&columns, &batch).unwrap();
+            printer.end().unwrap();
+            String::from_utf8(printer.out().clone()).unwrap()
+        };
+        let table = print(Format::Table, "UTC");
+        let needed = table.lines().map(width).max().unwrap();
+        assert_eq!(fitted(Format::Table, needed), table);
+        assert_eq!(fitted(Format::Csv, 20), print(Format::Csv, "UTC"));
+        for width_max in 20..needed {
+            let text = fitted(Format::Table, width_max);
+            assert!(text.lines().all(|line| width(line) <= width_max), "{text}");
+        }
+        let first = [
+            "-[ row 1 ]------------------",
+            "ts   | 2024-01-01",
+            "     | 00:00:00.123",
+            "v    | NaN",
+            "v    | -9223372036854775808",
+            "note | größe, \"x\"\\n",
+            "u    | 18446744073709551615",
+            "-[ row 2 ]------------------",
+        ];
+        assert_eq!(Vec::from_iter(fitted(Format::Table, 28).lines().take(8)), first);
     }
 
     /// Wider than what a format can be told.

@@ -1,4 +1,4 @@
-//! Aligned tables, as wide as their rows need.
+//! Aligned tables, as wide as their rows need. One that is too wide for its terminal is printed as records.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -6,10 +6,12 @@ use std::io::{self, Write};
 use client::Column;
 use model::DataType;
 
-use super::width::width;
+use super::width::{width, wrap};
 
 /// Rows looked at before the first is printed.
 const LOOK_AHEAD: usize = 1_000;
+/// Beside long names, the values of a record still get this much room.
+const VALUE_WIDTH_MIN: usize = 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
@@ -19,10 +21,13 @@ pub(super) struct Table {
     waiting: Vec<Vec<String>>,
     look_ahead: usize,
     begun: bool,
+    width_max: Option<usize>,
+    /// The number of rows that were printed, if they are printed as records.
+    records: Option<u64>,
 }
 
 impl Table {
-    pub(super) fn new(columns: &[Column], live: bool) -> Self {
+    pub(super) fn new(columns: &[Column], live: bool, width_max: Option<usize>) -> Self {
         let right = |column: &Column| column.data_type.is_numeric();
         Self {
             names: columns.iter().map(|column| column.name.clone()).collect(),
@@ -32,6 +37,8 @@ impl Table {
             waiting: Vec::new(),
             look_ahead: LOOK_AHEAD,
             begun: false,
+            width_max,
+            records: None,
         }
     }
 
@@ -47,6 +54,10 @@ impl Table {
                 *known = (*known).max(width(cell));
             }
         }
+        let needed = self.widths.iter().map(|width| width + 3).sum::<usize>().saturating_sub(1);
+        if !self.begun && self.names.len() > 1 && self.width_max.is_some_and(|max| needed > max) {
+            (self.begun, self.records) = (true, Some(0));
+        }
         if !self.begun && !self.names.is_empty() {
             self.begun = true;
             self.line(out, &self.names)?;
@@ -54,7 +65,34 @@ impl Table {
             writeln!(out, "{}", rule.join("+"))?;
         }
         for cells in std::mem::take(&mut self.waiting) {
-            self.line(out, &cells)?;
+            self.records = self.records.map(|count| count + 1);
+            match self.records.zip(self.width_max) {
+                Some((number, width_max)) => self.record(out, number, &cells, width_max)?,
+                None => self.line(out, &cells)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// A line for each value, and more for a long one.
+    fn record(
+        &self,
+        out: &mut impl Write,
+        number: u64,
+        cells: &[String],
+        width_max: usize,
+    ) -> io::Result<()> {
+        let title = format!("-[ row {number} ]");
+        writeln!(out, "{title}{}", "-".repeat(width_max.saturating_sub(title.len())))?;
+        let widest = self.names.iter().map(|name| width(name)).max().unwrap_or(0).min(width_max / 2);
+        let room = width_max.saturating_sub(widest + " | ".len()).max(VALUE_WIDTH_MIN);
+        for (name, cell) in self.names.iter().zip(cells) {
+            let (names, values) = (wrap(name, widest), wrap(cell, room));
+            for index in 0..names.len().max(values.len()) {
+                let [name, value] = [&names, &values].map(|lines| lines.get(index).copied().unwrap_or(""));
+                let line = format!("{name}{} | {value}", spaces(widest.saturating_sub(width(name))));
+                writeln!(out, "{}", line.trim_end_matches(' '))?;
+            }
         }
         Ok(())
     }

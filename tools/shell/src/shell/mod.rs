@@ -16,7 +16,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use model::{Error, Place, Result, SqlDialect, Zone, quote_name};
 use tool_common::connect::ConnectArgs;
-use tool_common::output::{Format, Printer};
+use tool_common::output::{Format, Printer, terminal_width};
 use tool_common::{Signals, machine_zone, parse_dialect, parse_zone, print_error};
 
 use super::subscribe::statement::Ended;
@@ -152,8 +152,9 @@ async fn run_script(
     origin: Origin<'_>,
     go_on: bool,
 ) -> Result<ExitCode> {
-    let mut printer =
-        Printer::new(io::BufWriter::new(io::stdout()), runner.format, runner.zone).raw_text(runner.raw_text);
+    let mut printer = Printer::new(io::BufWriter::new(io::stdout()), runner.format, runner.zone)
+        .raw_text(runner.raw_text)
+        .fit_to(terminal_width());
     let mut code = ExitCode::SUCCESS;
     let mut number = 0;
     while let Some(statement) = runner.next(&mut script).await? {

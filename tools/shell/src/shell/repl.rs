@@ -3,18 +3,17 @@
 use std::collections::HashMap;
 use std::io::{self, BufWriter, Write as _};
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use client::Connection;
-use model::{Error, Result, SqlDialect, quote_name};
+use model::{Error, Result, SqlDialect};
 use parking_lot::Mutex;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Editor};
-use tool_common::output::Printer;
+use tool_common::output::{Printer, terminal_width};
 use tool_common::{note, print_error};
 
-use super::complete::{SqlHelper, TablesOf, is_command};
+use super::complete::{Lookup, SqlHelper, is_command};
 use super::run::Runner;
 use super::split::{first_word, is_complete, statements};
 use crate::subscribe::statement::Ended;
@@ -28,15 +27,14 @@ Statements end with `;`, or with `\\G` to print one value per line. They can spa
   SHOW DATABASES;   USE db;   SHOW STABLES;   DESCRIBE t;   SELECT ... ;
   subscribe TOPIC -g GROUP;    print a topic's rows as they arrive (options: subscribe -h;)
   SET sql_dialect = 'standard';    write queries in standard SQL ('tdengine' switches back)
-Tab completes keywords and names (tables after `db.`). Ctrl-R searches the history. Ctrl-C cancels a running
-statement or discards the current input.
+Tab completes keywords, functions and names. Ctrl-R searches the history. Ctrl-C cancels a running statement
+or discards the current input. A table that is wider than the terminal is printed with one value per line.
   help   show this help (also `?`)
   exit   quit (also Ctrl-D)";
 
 /// Reads statements from the terminal until its user has had enough.
 pub(super) async fn run(mut runner: Runner) -> Result<()> {
     let terminal = |e: ReadlineError| Error::internal("cannot use the terminal").caused_by(e);
-    let names = Arc::new(Mutex::new(Vec::new()));
     let config = Config::builder()
         .completion_type(CompletionType::List)
         .history_ignore_space(true)
@@ -44,9 +42,6 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
         .map_err(terminal)?
         .build();
     let mut editor: Editor<SqlHelper, FileHistory> = Editor::with_config(config).map_err(terminal)?;
-    let tables = Tables::default();
-    let tables_of = tables.asked_of(&runner.connection);
-    editor.set_helper(Some(SqlHelper { names: Arc::clone(&names), tables_of }));
     let history = history_file();
     if let Some(path) = &history {
         // The first time there is none.
@@ -66,8 +61,11 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
             let topics = first_column(&runner.connection, "SHOW TOPICS").await.unwrap_or_default();
             let mut known = runner.connection.complete().await.unwrap_or_default();
             known.extend(topics);
-            *names.lock() = known;
-            tables.0.lock().clear();
+            let (lookup, dialect) = (cached_lookup(&runner.connection), runner.connection.dialect());
+            editor.set_helper(Some(SqlHelper { names: known, pending: String::new(), dialect, lookup }));
+        }
+        if let Some(helper) = editor.helper_mut() {
+            helper.pending.clone_from(&pending.0);
         }
         let line = match editor.readline(&pending.prompt(&runner.connection.database())) {
             Ok(line) => line,
@@ -90,8 +88,9 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
             break;
         }
         runner.signals.forget_interrupts();
-        let mut printer =
-            Printer::new(BufWriter::new(io::stdout()), runner.format, runner.zone).raw_text(runner.raw_text);
+        let mut printer = Printer::new(BufWriter::new(io::stdout()), runner.format, runner.zone)
+            .raw_text(runner.raw_text)
+            .fit_to(terminal_width());
         for statement in statements(&line, runner.connection.dialect()) {
             stale |= !only_reads(&statement.text);
             match runner.execute(&statement, &mut printer).await {
@@ -141,33 +140,15 @@ impl Pending {
     }
 }
 
-/// Tables of the databases that were asked for.
-#[derive(Clone, Default)]
-struct Tables(Arc<Mutex<HashMap<String, Option<Vec<String>>>>>);
-
-impl Tables {
-    /// Asks the server once for each database. The line editor is synchronous: this thread waits for the answer, the
-    /// connection's tasks go on.
-    fn asked_of(&self, connection: &Connection) -> TablesOf {
-        let (known, connection) = (Arc::clone(&self.0), connection.clone());
-        let runtime = tokio::runtime::Handle::current();
-        Box::new(move |database| {
-            if let Some(found) = known.lock().get(database) {
-                return found.clone();
-            }
-            let found = tokio::task::block_in_place(|| runtime.block_on(tables(&connection, database)));
-            known.lock().insert(database.to_owned(), found.clone());
-            found
-        })
-    }
-}
-
-/// Super tables and tables of a database; `None` where there is none.
-async fn tables(connection: &Connection, database: &str) -> Option<Vec<String>> {
-    let database = quote_name(database);
-    let mut names = first_column(connection, &format!("SHOW {database}.STABLES")).await.ok()?;
-    names.extend(first_column(connection, &format!("SHOW {database}.TABLES")).await.unwrap_or_default());
-    Some(names)
+/// Asks the server once for each statement. The line editor is synchronous: this thread waits for the answer, and the
+/// connection's tasks go on.
+fn cached_lookup(connection: &Connection) -> Lookup {
+    let (known, connection) = (Mutex::new(HashMap::<String, Option<Vec<String>>>::new()), connection.clone());
+    let runtime = tokio::runtime::Handle::current();
+    Box::new(move |sql| {
+        let ask = || tokio::task::block_in_place(|| runtime.block_on(first_column(&connection, sql))).ok();
+        known.lock().entry(sql.to_owned()).or_insert_with(ask).clone()
+    })
 }
 
 /// The texts of a result's first column, as many as completion has use for.
