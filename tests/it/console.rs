@@ -91,6 +91,12 @@ fn devices_and_mappings() {
 
 #[test]
 #[ignore = "real clients: needs Python and Chromium; run tests/clients/run"]
+fn series() {
+    browse("series");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and Chromium; run tests/clients/run"]
 fn rejected_values() {
     browse("rejected");
 }

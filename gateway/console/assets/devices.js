@@ -66,3 +66,8 @@ function runEditor(form) {
 
 const form = document.querySelector("#mapping-form");
 if (form instanceof HTMLFormElement) runEditor(form);
+
+// The list of all devices follows its selectors at once. Its form is replaced when the first device appears.
+document.addEventListener("change", ({ target }) => {
+  if (target instanceof HTMLSelectElement && target.form?.id === "series-search") target.form.requestSubmit();
+});

@@ -1,4 +1,5 @@
 // Keeps the elements with `data-live` and an `id` current: fetches the page again and applies what has changed.
+// A page with only `data-live="after-actions"` is costly, and is fetched again only after one of its forms was sent.
 
 import { find, labelCells, morph } from "./dom.js";
 import { csrfToken, isMarkup, request } from "./request.js";
@@ -70,7 +71,7 @@ function apply(page) {
 
 /** @returns {Promise<void>} */
 export async function keepLive() {
-  if (!document.querySelector("[data-live]")) return;
+  if (!document.querySelector("[data-live]:not([data-live=after-actions])")) return;
   const pause = find("#pause", HTMLButtonElement);
   pause.hidden = false;
   pause.addEventListener("click", () => (pause.ariaPressed = String(pause.ariaPressed !== "true")));

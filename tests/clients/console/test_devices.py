@@ -105,7 +105,12 @@ def test_a_device_from_its_token_to_its_end(blank_page, sql, look):
 
     with Client(V311, "mqtt", (token, None), session=MARKUP) as device:
         device.publish("v1/devices/me/telemetry", '{"rpm": 1450}')
-        page.goto("/console/devices")
+        page.goto("/console/devices?search=fleet")
+        expect(page.locator("tbody tr")).to_contain_text(re.compile("<img.*Connected.*rpm 1450.*(ago|just now)"))
+        page.get_by_role("link", name=MARKUP).click()
+        expect(page.get_by_role("button", name="New token")).to_be_visible()
+        page.go_back()
+        page.get_by_role("link", name="56 matching registered devices").click()
         assert token not in page.content()
         expect(page.locator("tbody tr").first).to_contain_text(re.compile("<img.*Connected.*(ago|just now)"))
         page.get_by_role("link", name="Next").click()
@@ -113,7 +118,7 @@ def test_a_device_from_its_token_to_its_end(blank_page, sql, look):
         page.get_by_label("Search").fill("PUMP5")
         press(page, "Search")
         expect(page.locator("tbody tr")).to_have_count(5)
-        page.goto("/console/devices?search=m")
+        page.goto("/console/devices/registered?search=m")
         look(page, "devices")
         page.get_by_role("link", name="Connections").click()
         expect(page.locator("tbody tr")).to_contain_text(re.compile("<img.*Persistent.*Device.*3.1.1"))
@@ -129,7 +134,7 @@ def test_a_device_from_its_token_to_its_end(blank_page, sql, look):
     confirm(page, "Drop")
     expect(page.get_by_text("No persistent sessions")).to_be_visible()
 
-    page.goto("/console/devices?search=onerror")
+    page.goto("/console/devices/registered?search=onerror")
     press(page, "New token")
     confirm(page, "New token")
     for login, is_refused in [(page.locator("pre.token").inner_text(), False), (token, True)]:
@@ -144,7 +149,7 @@ def test_a_device_from_its_token_to_its_end(blank_page, sql, look):
 def test_only_super_users_see_and_change_the_listener(open_console, sql):
     sql("CREATE USER guest PASS 'Secret-pass-1' CREATEDB 1")
     page = open_console("guest", "Secret-pass-1")
-    for path in ["devices", "mappings", "connections", "sessions"]:
+    for path in ["devices/registered", "mappings", "connections", "sessions"]:
         assert "Only super users" in page.request.get(f"/console/{path}").text()
     for path in ["device/new", "mapping/new", "mapping/create?topic=a", "mapping?name=plant"]:
         assert not page.request.get(f"/console/{path}").ok

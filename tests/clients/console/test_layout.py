@@ -20,9 +20,9 @@ def test_every_page_fits(sized_page, sql, new_database):
     sql(f"CREATE TOPIC {db}_with_a_rather_long_name_for_a_phone AS DATABASE {db}")
     page.goto("/console/topics")
     entries = page.get_by_role("navigation", name="Main").get_by_role("link")
-    expect(entries).to_have_count(8)
+    expect(entries).to_have_count(9)
     paths = [entry.get_attribute("href") for entry in entries.all()]
-    for path in [*paths, "/console/queues", "/console/streams", "/console/sources", "/console/rejected"]:
+    for path in [*paths, "/console/queues", "/console/devices/registered", "/console/sources", "/console/rejected"]:
         page.goto(path)
         assert page.locator("header.top").bounding_box()["height"] < 80, path
         assert page.evaluate("document.documentElement.scrollWidth") == page.viewport_size["width"], path

@@ -33,6 +33,8 @@ pub struct AlarmFilter<'a> {
     /// Each word must occur in `database.originator`, the type or the tags, ignoring ASCII case. A chain's alarm has
     /// tags only if its table's name is generated.
     pub search: &'a str,
+    /// The database and name of each table whose alarms are selected. If it is empty, all are.
+    pub tables: &'a [(&'a str, &'a str)],
 }
 
 /// The number of alarms with one status and severity.
@@ -75,6 +77,12 @@ impl AlarmFilter<'_> {
         for (condition, text) in severity.into_iter().chain(kind) {
             sql.extend([" AND ", condition]);
             values.push(Value::Text(text));
+        }
+        if !self.tables.is_empty() {
+            let tables = vec!["(db_name = ? AND originator = ?)"; self.tables.len()].join(" OR ");
+            sql.extend([" AND (", &tables, ")"]);
+            let names = self.tables.iter().flat_map(|&(database, table)| [database, table]);
+            values.extend(names.map(|name| Value::Text(name.to_owned())));
         }
         for word in self.search.split_whitespace().take(SEARCH_WORDS_MAX).map(str::to_ascii_lowercase) {
             let tables = labelled.iter().filter(|it| it.label.contains(&word));

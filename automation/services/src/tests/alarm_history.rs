@@ -297,7 +297,8 @@ async fn a_generated_name_is_listed_and_found_by_its_tags() {
     raise_in_chain(&f, &chained).await;
     assert_eq!(f.column(&f.root, "SHOW ALARMS", 11).await.unwrap(), ["k=2", "k=4711"]);
 
-    let filter = AlarmFilter { statuses: &["ACTIVE_UNACK"], severity: None, kind: None, search: "4711" };
+    let filter =
+        AlarmFilter { statuses: &["ACTIVE_UNACK"], severity: None, kind: None, search: "4711", tables: &[] };
     let found = f.services.rules.list_alarms(&f.root, filter, 0..9).await.unwrap();
     assert_eq!(Vec::from_iter(found.iter().map(|it| it.series.as_str())), ["k=4711"]);
     let of_chain = AlarmFilter { search: "hot K=2", ..filter };

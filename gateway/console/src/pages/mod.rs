@@ -11,6 +11,7 @@ mod overview;
 mod query;
 mod rejected;
 mod rules;
+mod streams;
 mod topics;
 
 use axum::Router;
@@ -25,6 +26,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .merge(topics::routes())
         .merge(integrations::routes())
         .merge(alerts::routes())
+        .merge(streams::routes())
         .merge(rules::routes())
         .merge(rejected::routes())
         .merge(not_found::routes())

@@ -6,9 +6,11 @@ use axum::routing::get;
 use gateway_http::{Gateway, Params};
 use maud::{Markup, html};
 use model::Result;
+use model::cold::ColdSort as _;
 use query::ast::{Limit, REJECTED_TEXT_COLUMNS, RejectedCondition, Show, ShowRejected, Statement};
 
 use super::devices::Tab;
+use super::rules::in_time;
 use crate::rows::Row;
 use crate::ui::{self, Section, format};
 use crate::web::Operator;
@@ -16,6 +18,10 @@ use crate::web::Operator;
 const TITLE: &str = "Rejected values";
 const HEADINGS: [&str; 6] = ["Time", "Sender", "Table", "Key", "Value", "Reason"];
 const PAGE_ROWS: usize = 50;
+/// The values that the page of a device shows.
+const DEVICE_ROWS: usize = 10;
+/// The newest values of a super table that are searched for those of one device.
+const SEARCHED_ROWS: u64 = 200;
 
 pub(super) fn routes() -> Router<Gateway> {
     Router::new().route(Section::Rejected.path(), get(page))
@@ -25,7 +31,7 @@ pub(super) fn routes() -> Router<Gateway> {
 async fn page(operator: Operator) -> Response {
     let list = list(&operator).await.unwrap_or_else(|error| ui::error(&error));
     let content = html! {
-        (Tab::Rejected.heading(&html! {}))
+        (Tab::Rejected.heading(&operator, &html! {}))
         section.card { div.heading { (filter_form(&operator.params)) } (list) }
     };
     operator.page(Section::Rejected, TITLE, Ok(content))
@@ -90,6 +96,54 @@ async fn list(operator: &Operator) -> Result<Markup> {
             @if offset > 0 { a rel="prev" href=(link(offset.saturating_sub(PAGE_ROWS as u64))) { "Newer" } }
             @if rows.len() > PAGE_ROWS { a rel="next" href=(link(offset + PAGE_ROWS as u64)) { "Older" } }
         }
+    })
+}
+
+/// The newest values that were meant for one table. Line protocol logs a line under its super table, so `stable` is searched
+/// for lines with the table's `tags`.
+pub(super) async fn of_table(
+    operator: &Operator,
+    database: &str,
+    table: &str,
+    stable: Option<&str>,
+    tags: &[(String, String)],
+) -> Result<Markup> {
+    let mut rows = newest(operator, database, table).await?;
+    let mut shared = None;
+    if let Some(stable) = stable {
+        let lines = newest(operator, database, stable).await?;
+        shared = (!lines.is_empty()).then_some(stable);
+        rows.extend(lines.into_iter().filter(|row| is_line_with(row.text("value"), tags)));
+        rows.cold_sort_by(|a, b| b.text("ts").cmp(a.text("ts")));
+    }
+    let link = |table: &str| {
+        let href = ui::href(Section::Rejected.path(), &[("column", "table_name"), ("text", table)]);
+        html! { p.table-note { a href=(href) { "All rejected values of " (table) } } }
+    };
+    Ok(html! {
+        @if rows.is_empty() { p.muted { "None was logged for this device." } } @else {
+            (ui::table(TITLE, &HEADINGS, html! { @for row in rows.iter().take(DEVICE_ROWS) { (entry(row)) } }))
+        }
+        @if let Some(stable) = shared { (link(stable)) } @else if rows.len() > DEVICE_ROWS { (link(table)) }
+    })
+}
+
+async fn newest(operator: &Operator, database: &str, table: &str) -> Result<Vec<Row>> {
+    let (column, text) = ("table_name", table.to_owned());
+    let conditions = vec![RejectedCondition::Text { column, is_pattern: false, negated: false, text }];
+    let limit = Some(Limit { count: Some(SEARCHED_ROWS), offset: 0 });
+    let show =
+        Show::Rejected(Box::new(ShowRejected { database: Some(database.to_owned()), conditions, limit }));
+    Ok(in_time(Box::pin(operator.rows(Statement::Show(show)))).await?.rows)
+}
+
+/// Whether `text` is a line of line protocol that has tags, all of which are among `tags`.
+fn is_line_with(text: &str, tags: &[(String, String)]) -> bool {
+    let Some((_, given)) = text.split_once(' ').and_then(|(series, _)| series.split_once(',')) else {
+        return false;
+    };
+    given.split(',').all(|pair| {
+        tags.iter().any(|(name, value)| pair.split_once('=') == Some((name.as_str(), value.as_str())))
     })
 }
 

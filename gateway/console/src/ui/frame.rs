@@ -18,6 +18,8 @@ pub(crate) enum Section {
     Topics,
     Integrations,
     Alerts,
+    Alarms,
+    Streams,
     Rules,
 }
 
@@ -34,6 +36,8 @@ impl Section {
             Self::Topics => "/console/topics",
             Self::Integrations => "/console/integrations",
             Self::Alerts => "/console/alerts",
+            Self::Alarms => "/console/alarms",
+            Self::Streams => "/console/streams",
             Self::Rules => "/console/rules",
         }
     }
@@ -43,6 +47,7 @@ impl Section {
         match self {
             Self::Sources | Self::Rejected => Self::Devices,
             Self::Upload => Self::Query,
+            Self::Alarms => Self::Alerts,
             _ => self,
         }
     }
@@ -68,8 +73,17 @@ impl Section {
             ],
             Self::Rejected => &["devices.css", "rejected.css"],
             Self::Dashboards => &["chart.css", "chart.js", "dashboards.css", "dashboards.js"],
-            Self::Devices => &["devices.css", "devices.js"],
-            Self::Alerts => &["alerts.css", "alerts.js"],
+            Self::Devices => &[
+                "chart.css",
+                "chart.js",
+                "alerts.css",
+                "rejected.css",
+                "devices.css",
+                "devices.js",
+                "series.css",
+            ],
+            Self::Streams => &["rules.css"],
+            Self::Alerts | Self::Alarms => &["alerts.css", "alerts.js"],
         }
     }
 }

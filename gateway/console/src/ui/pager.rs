@@ -13,6 +13,7 @@ pub(crate) struct Pager<'a> {
     name: &'a str,
     index: usize,
     total: usize,
+    has_total: bool,
 }
 
 impl<'a> Pager<'a> {
@@ -20,7 +21,13 @@ impl<'a> Pager<'a> {
     pub fn new(params: &'a Params, name: &'a str, total: usize) -> Self {
         let number: usize = params.get(name).and_then(|text| text.parse().ok()).unwrap_or(1);
         let index = number.saturating_sub(1).min(total.saturating_sub(1) / PAGE_ROWS);
-        Self { params, name, index, total }
+        Self { params, name, index, total, has_total: true }
+    }
+
+    /// For a list of which only the start is known.
+    pub const fn without_total(mut self) -> Self {
+        self.has_total = false;
+        self
     }
 
     /// The positions of the page's entries in the list.
@@ -46,7 +53,7 @@ impl<'a> Pager<'a> {
             @if self.total > PAGE_ROWS {
                 nav.pager aria-label="Pages" {
                     @if self.index > 0 { a rel="prev" href=(link(self.index)) { "Previous" } }
-                    span.muted { (first) "–" (last) " of " (total) }
+                    span.muted { (first) "–" (last) @if self.has_total { " of " (total) } }
                     @if range.end < self.total { a rel="next" href=(link(self.index + 2)) { "Next" } }
                 }
             }

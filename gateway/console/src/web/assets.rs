@@ -59,6 +59,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "request.js",
     "rules.css",
     "rules.js",
+    "series.css",
     "tail-search.js",
     "tail-table.js",
     "topic-tail.js",

@@ -98,7 +98,7 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
     let expected = "CRITICAL, MAJOR, MINOR, WARNING or INDETERMINATE";
     let severity = operator.params.parse("severity", expected, Severity::named)?;
     let (kind, search) = (operator.params.get("type"), operator.params.get("search").unwrap_or_default());
-    let filter = AlarmFilter { statuses: statuses.unwrap_or(ACTIVE), severity, kind, search };
+    let filter = AlarmFilter { statuses: statuses.unwrap_or(ACTIVE), severity, kind, search, tables: &[] };
     let selected = match (kind, search) {
         (None, "") => total(counts, filter.statuses, severity),
         _ => in_time(operator.services.rules.count_selected_alarms(&operator.session, filter)).await?,
@@ -116,9 +116,13 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
     if alarms.is_empty() {
         return Ok(no_match(filter));
     }
-    let rows = html! { @for alarm in &alarms { (row(alarm, operator.zone)) } };
+    Ok(html! { (table(&alarms, operator.zone)) (pager.links()) (page_actions(&alarms)) })
+}
+
+/// Alarms with their details and actions.
+pub(in crate::pages) fn table(alarms: &[ListedAlarm], zone: Zone) -> Markup {
     let headings = ["Type", "Severity", "Originator", "Status", "Started", "Updated", "#Actions"];
-    Ok(html! { (ui::table("Alarms", &headings, rows)) (pager.links()) (page_actions(&alarms)) })
+    ui::table("Alarms", &headings, html! { @for alarm in alarms { (row(alarm, zone)) } })
 }
 
 /// Offers the next wider search.

@@ -6,7 +6,7 @@ use model::rules::Severity;
 use services::ListedAlarm;
 
 use crate::ui::{Section, Tone};
-use crate::web::Operator;
+use crate::web::{Navigation, Operator};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tab {
@@ -18,7 +18,7 @@ impl Tab {
     pub const fn path(self) -> &'static str {
         match self {
             Self::Alerts => Section::Alerts.path(),
-            Self::Alarms => "/console/alarms",
+            Self::Alarms => Section::Alarms.path(),
         }
     }
 
@@ -32,10 +32,12 @@ impl Tab {
     /// The page of this tab.
     pub fn page(self, operator: &Operator, content: &Markup) -> Response {
         let content = html! {
-            h1 { "Alerts and alarms" }
-            nav.tabs aria-label="Alerts and alarms" {
-                @for tab in [Self::Alerts, Self::Alarms] {
-                    a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+            @if self == Self::Alarms && !Navigation::of(operator).has_database { h1 { "Alarms" } } @else {
+                h1 { "Alerts and alarms" }
+                nav.tabs aria-label="Alerts and alarms" {
+                    @for tab in [Self::Alerts, Self::Alarms] {
+                        a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+                    }
                 }
             }
             (content)

@@ -14,6 +14,7 @@ use gateway_http::Gateway;
 
 use self::layout::Tab;
 
+pub(super) use self::alarms::table as alarm_table;
 pub(super) use self::layout::{series_label, severity_label};
 
 pub(super) const ALARMS_PATH: &str = Tab::Alarms.path();

@@ -20,7 +20,7 @@ pub(super) async fn show(operator: &Operator, zone: Zone) -> Result<Markup> {
 }
 
 async fn newest(operator: &Operator, statuses: &[&str], count: usize) -> Result<Vec<ListedAlarm>> {
-    let filter = AlarmFilter { statuses, severity: None, kind: None, search: "" };
+    let filter = AlarmFilter { statuses, severity: None, kind: None, search: "", tables: &[] };
     operator.services.rules.list_alarms(&operator.session, filter, 0..count).await
 }
 

@@ -5,11 +5,12 @@ use maud::{Markup, html};
 use model::{Code, Result};
 
 use crate::ui::{self, Section, Tone, format};
-use crate::web::Operator;
+use crate::web::{Navigation, Operator};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::pages) enum Tab {
     Devices,
+    Registered,
     Mappings,
     Connections,
     Sessions,
@@ -18,12 +19,20 @@ pub(in crate::pages) enum Tab {
 }
 
 impl Tab {
-    const ALL: [Self; 6] =
-        [Self::Devices, Self::Mappings, Self::Connections, Self::Sessions, Self::Sources, Self::Rejected];
+    const ALL: [Self; 7] = [
+        Self::Devices,
+        Self::Registered,
+        Self::Mappings,
+        Self::Connections,
+        Self::Sessions,
+        Self::Sources,
+        Self::Rejected,
+    ];
 
     pub const fn path(self) -> &'static str {
         match self {
             Self::Devices => Section::Devices.path(),
+            Self::Registered => "/console/devices/registered",
             Self::Mappings => "/console/mappings",
             Self::Connections => "/console/connections",
             Self::Sessions => "/console/sessions",
@@ -34,7 +43,8 @@ impl Tab {
 
     const fn label(self) -> &'static str {
         match self {
-            Self::Devices => "Devices",
+            Self::Devices => "All devices",
+            Self::Registered => "Registered",
             Self::Mappings => "Mappings",
             Self::Connections => "Connections",
             Self::Sessions => "Sessions",
@@ -43,13 +53,27 @@ impl Tab {
         }
     }
 
-    /// The title with the page's `actions`, and the tabs.
-    pub fn heading(self, actions: &Markup) -> Markup {
+    /// Whether the tab has anything for this user.
+    const fn is_offered(self, user: Navigation) -> bool {
+        match self {
+            Self::Devices => true,
+            Self::Registered | Self::Mappings | Self::Connections | Self::Sessions => user.is_super,
+            Self::Sources => user.integrates,
+            Self::Rejected => user.has_database,
+        }
+    }
+
+    /// The title with the page's `actions`, and the user's tabs if she has several.
+    pub fn heading(self, operator: &Operator, actions: &Markup) -> Markup {
+        let user = Navigation::of(operator);
+        let tabs = Vec::from_iter(Self::ALL.into_iter().filter(|tab| *tab == self || tab.is_offered(user)));
         html! {
             div.heading.devices-heading { h1 { "Devices" } div.actions { (actions) } }
-            nav.tabs aria-label="Devices" {
-                @for tab in Self::ALL {
-                    a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+            @if tabs.len() > 1 {
+                nav.tabs aria-label="Devices" {
+                    @for tab in tabs {
+                        a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
+                    }
                 }
             }
         }
@@ -66,15 +90,14 @@ impl Tab {
             Ok(content) => {
                 let listeners = operator.services.mqtt.relay().listeners().await;
                 Ok(html! {
-                    (self.heading(&actions))
+                    (self.heading(operator, &actions))
                     div #mqtt data-live { (listener_state(&listeners)) section.card { (content) } }
                 })
             }
             Err(error) if error.code() == Code::NoPrivilege => Ok(html! {
-                (self.heading(&html! {}))
+                (self.heading(operator, &html! {}))
                 section.card { (ui::empty("Only super users manage the MQTT listener", html! {
-                    "You can use " a href=(Self::Sources.path()) { "sources" } ", and see the "
-                    a href=(Self::Rejected.path()) { "rejected values" } " of your databases."
+                    a href=(Self::Devices.path()) { "All devices" } " lists the tables that you may read."
                 })) }
             }),
             Err(error) => Err(error),

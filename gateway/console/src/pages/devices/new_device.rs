@@ -26,7 +26,7 @@ fn content(operator: &Operator, listeners: &[String]) -> Result<Markup> {
     let stable = newest.map_or("devices", |device| device.stable.as_str());
     Ok(html! {
         div.device-editor {
-            (Tab::Devices.breadcrumb())
+            (Tab::Registered.breadcrumb())
             h1 { (TITLE) }
             (layout::listener_state(listeners))
             form.card.stack method="post" action=(NEW_DEVICE) autocomplete="off" spellcheck="false" {
@@ -48,7 +48,7 @@ fn content(operator: &Operator, listeners: &[String]) -> Result<Markup> {
                 label { input type="checkbox" name="gateway" value="true"; "Gateway: it also sends for other devices" }
                 div.actions {
                     button.primary { "Create device" }
-                    a.button href=(Tab::Devices.path()) { "Back to the list" }
+                    a.button href=(Tab::Registered.path()) { "Back to the list" }
                 }
                 div data-output role="status" {}
             }

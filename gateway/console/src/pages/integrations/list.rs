@@ -35,7 +35,7 @@ async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
     Ok(html! {
         @match direction {
             Direction::Sink => { div.heading { h1 { (pages.title) } div.actions { (actions) } } }
-            Direction::Source => { (Tab::Sources.heading(&actions)) }
+            Direction::Source => { (Tab::Sources.heading(operator, &actions)) }
         }
         div #integrations .card data-live {
             @if all.is_truncated {

@@ -17,7 +17,6 @@ const SUMMARY_CHARS: usize = 90;
 pub(super) enum Tab {
     Chains,
     Queues,
-    Streams,
 }
 
 impl Tab {
@@ -25,7 +24,6 @@ impl Tab {
         match self {
             Self::Chains => Section::Rules.path(),
             Self::Queues => "/console/queues",
-            Self::Streams => "/console/streams",
         }
     }
 
@@ -33,16 +31,15 @@ impl Tab {
         match self {
             Self::Chains => "Chains",
             Self::Queues => "Queues",
-            Self::Streams => "Streams",
         }
     }
 
     /// The page of this tab.
     pub fn page(self, operator: &Operator, content: Markup) -> Response {
         let content = html! {
-            h1 { "Rules and streams" }
-            nav.tabs aria-label="Rules and streams" {
-                @for tab in [Self::Chains, Self::Queues, Self::Streams] {
+            h1 { "Rules" }
+            nav.tabs aria-label="Rules" {
+                @for tab in [Self::Chains, Self::Queues] {
                     a href=(tab.path()) aria-current=[(tab == self).then_some("page")] { (tab.label()) }
                 }
             }
@@ -69,7 +66,7 @@ pub(super) fn topic_href(name: &str) -> String {
     ui::href("/console/topic", &[("name", name)])
 }
 
-pub(super) fn query_href(sql: &str) -> String {
+pub(in crate::pages) fn query_href(sql: &str) -> String {
     ui::href(Section::Query.path(), &[("sql", sql)])
 }
 
@@ -83,12 +80,12 @@ pub(super) fn links<'a>(names: impl IntoIterator<Item = &'a str>, href: fn(&str)
     }
 }
 
-pub(super) fn number(count: Option<u64>) -> String {
+pub(in crate::pages) fn number(count: Option<u64>) -> String {
     count.map_or_else(|| UNKNOWN.to_owned(), format::count)
 }
 
 /// A text that is expanded on demand if it is long.
-pub(super) fn expandable(text: &str) -> Markup {
+pub(in crate::pages) fn expandable(text: &str) -> Markup {
     html! {
         @match text.char_indices().nth(SUMMARY_CHARS).and_then(|(end, _)| text.get(..end)) {
             Some(start) => { details { summary { (start) "…" } pre { (text) } } }
@@ -98,7 +95,7 @@ pub(super) fn expandable(text: &str) -> Markup {
 }
 
 /// The form for [`matches_filter`].
-pub(super) fn name_filter(operator: &Operator) -> Markup {
+pub(in crate::pages) fn name_filter(operator: &Operator) -> Markup {
     html! {
         form.actions method="get" role="search" {
             input type="search" name="filter" value=[operator.params.get("filter")]
@@ -108,11 +105,11 @@ pub(super) fn name_filter(operator: &Operator) -> Markup {
     }
 }
 
-pub(super) fn matches_filter(operator: &Operator, name: &str) -> bool {
+pub(in crate::pages) fn matches_filter(operator: &Operator, name: &str) -> bool {
     operator.params.get("filter").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
 }
 
-pub(super) fn no_match() -> Markup {
+pub(in crate::pages) fn no_match() -> Markup {
     ui::empty("No name matches", "Change or empty the filter.")
 }
 

@@ -1,4 +1,4 @@
-//! The pages of rule chains, queues and streams.
+//! The pages of rule chains and queues.
 
 mod catalog;
 mod chain;
@@ -17,7 +17,6 @@ mod queues;
 mod relations;
 mod revision;
 mod skip;
-mod streams;
 
 use axum::Router;
 use axum::routing::{get, post};
@@ -25,6 +24,7 @@ use gateway_http::Gateway;
 
 pub(super) use self::catalog::{change, in_time};
 use self::layout::Tab;
+pub(super) use self::layout::{expandable, matches_filter, name_filter, no_match, number, query_href};
 
 pub(super) fn routes() -> Router<Gateway> {
     Router::new()
@@ -44,8 +44,4 @@ pub(super) fn routes() -> Router<Gateway> {
         .route(layout::QUEUE, get(queue::page))
         .route(queue::RETRY, post(queue::retry))
         .route(skip::PATH, post(skip::skip))
-        .route(Tab::Streams.path(), get(streams::page))
-        .route(streams::PAUSE, post(streams::pause))
-        .route(streams::RESUME, post(streams::resume))
-        .route(streams::DROP, post(streams::drop))
 }

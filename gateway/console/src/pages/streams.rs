@@ -1,49 +1,60 @@
-//! Lists, pauses, resumes and drops streams.
+//! Lists, pauses, resumes and drops streams. A materialized view is a stream too.
 
+use axum::Router;
 use axum::response::Response;
+use axum::routing::{get, post};
+use gateway_http::Gateway;
 use maud::{Markup, html};
 use model::cold::ColdSort as _;
 use query::ast::{ObjectName, Statement, StreamStatement};
 
-use super::catalog::{change, in_time};
-use super::layout::{self, Tab, number, query_href};
+use super::rules::{change, expandable, in_time, matches_filter, name_filter, no_match, number, query_href};
 use crate::rows::Row;
-use crate::ui::{self, Action, Pager, Tone, format};
+use crate::ui::{self, Action, Pager, Section, Tone, format};
 use crate::web::{Form, Operator, Reply, navigate};
 
-pub(super) const PAUSE: &str = "/console/streams/pause";
-pub(super) const RESUME: &str = "/console/streams/resume";
-pub(super) const DROP: &str = "/console/streams/drop";
+const PAUSE: &str = "/console/streams/pause";
+const RESUME: &str = "/console/streams/resume";
+const DROP: &str = "/console/streams/drop";
 
-const EXAMPLE: &str = "CREATE STREAM per_minute TRIGGER AT_ONCE INTO power.meters_1m AS\n\
-                       SELECT _wstart AS ts, AVG(voltage) AS voltage\n\
-                       FROM power.meters PARTITION BY tbname INTERVAL(1m)";
+const EXAMPLE: &str = "CREATE MATERIALIZED VIEW power.meters_1m AS\n\
+                       SELECT time_bucket('1 minute', ts) AS ts, tbname AS meter, AVG(voltage) AS voltage\n\
+                       FROM power.meters GROUP BY 1, 2";
 
-pub(super) async fn page(operator: Operator) -> Response {
+pub(super) fn routes() -> Router<Gateway> {
+    Router::new()
+        .route(Section::Streams.path(), get(page))
+        .route(PAUSE, post(pause))
+        .route(RESUME, post(resume))
+        .route(DROP, post(drop))
+}
+
+async fn page(operator: Operator) -> Response {
     let streams = in_time(Box::pin(operator.show("SELECT * FROM information_schema.ins_streams"))).await;
     let content = html! {
+        div.heading { h1 { "Streams and materialized views" } (name_filter(&operator)) }
         section.card {
-            div.heading { h2 { "Streams" } (layout::name_filter(&operator)) }
             div #streams data-live {
                 (streams.map_or_else(|error| ui::error(&error), |streams| list(&operator, streams.rows)))
             }
         }
     };
-    Tab::Streams.page(&operator, content)
+    operator.page(Section::Streams, "Streams", Ok(content))
 }
 
 fn list(operator: &Operator, mut streams: Vec<Row>) -> Markup {
     if streams.is_empty() {
         let next_step = html! {
-            "A stream keeps the results of a query in a table. You see your own streams and those of your databases. "
+            "A stream keeps the results of a query in a table, and a materialized view creates both. "
+            "You see your own and those of your databases. "
             a href=(query_href(EXAMPLE)) { "Create one" } " from this example:"
             pre { (EXAMPLE) }
         };
         return ui::empty("No streams", next_step);
     }
-    streams.retain(|stream| layout::matches_filter(operator, stream.text("stream_name")));
+    streams.retain(|stream| matches_filter(operator, stream.text("stream_name")));
     if streams.is_empty() {
-        return layout::no_match();
+        return no_match();
     }
     // Sorting by lag would move a row's buttons at every refresh.
     streams.cold_sort_by_key(|stream| (state(stream).0, stream.text("stream_name").to_owned()));
@@ -113,7 +124,7 @@ fn row(stream: &Row) -> Markup {
             td.rules-text {
                 @let time = stream.text("last_error_time");
                 @if !time.is_empty() { div.muted { (format::short_time(time)) } }
-                (layout::expandable(stream.text("message")))
+                (expandable(stream.text("message")))
             }
             // Those who see the statement may change the stream.
             td.number { @if sql.is_empty() { span.muted { "Owner only" } } @else { (actions(stream)) } }
@@ -134,20 +145,20 @@ fn actions(stream: &Row) -> Markup {
     html! { span { @if is_paused { (skip) } } " " (toggle) " " (drop) }
 }
 
-pub(super) async fn pause(operator: Operator, form: Form) -> Reply {
+async fn pause(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
     let statement = StreamStatement::Pause { if_exists: false, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Paused {name}.")).await
 }
 
-pub(super) async fn resume(operator: Operator, form: Form) -> Reply {
+async fn resume(operator: Operator, form: Form) -> Reply {
     let (name, ignore_untreated) = (form.required("name")?, form.flag("skip")?);
     let statement =
         StreamStatement::Resume { if_exists: false, ignore_untreated, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Resumed {name}.")).await
 }
 
-pub(super) async fn drop(operator: Operator, form: Form) -> Reply {
+async fn drop(operator: Operator, form: Form) -> Reply {
     let name = form.required("name")?;
     let statement = StreamStatement::Drop { if_exists: false, name: ObjectName::new(None, name) };
     run(&operator, statement, &format!("Dropped {name}.")).await

@@ -1,18 +1,19 @@
-//! The list of MQTT devices, and its actions.
+//! The list of registered MQTT devices, and its actions.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::Response;
+use engine::Engine;
 use maud::{Markup, html};
 use model::Result;
 use query::ast::MqttStatement;
 use services::{DEVICE_TAG, MqttDevice};
 
 use super::layout::{self, Search, Tab};
-use super::{DROP_DEVICE, NEW_DEVICE, NEW_TOKEN, mapping, statements};
-use crate::ui::{self, Action, Pager, Tone};
+use super::{DROP_DEVICE, NEW_DEVICE, NEW_TOKEN, mapping, series, statements};
+use crate::ui::{self, Action, Pager, Tone, format};
 use crate::web::{Form, Operator, Reply, fragment, navigate};
 
 const HEADINGS: [&str; 6] = ["Name", "State", "Newest row", "Writes to", "Tags", "#Actions"];
@@ -22,43 +23,98 @@ const NEWEST_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) async fn page(operator: Operator) -> Response {
     let actions = html! { a.button.primary href=(NEW_DEVICE) { "New device" } };
     let content = content(&operator).await;
-    Tab::Devices.page(&operator, actions, content).await
+    Tab::Registered.page(&operator, actions, content).await
 }
 
 async fn content(operator: &Operator) -> Result<Markup> {
     let mqtt = &operator.services.mqtt;
     let (mut devices, search) = (mqtt.devices(&operator.session)?, Search::of(operator));
     if devices.is_empty() {
-        return Ok(ways_in(mqtt.mappings(&operator.session)?.len()));
+        return Ok(none_yet(mqtt.mappings(&operator.session)?.len()));
     }
-    devices.retain(|device| {
-        let names = [&device.name, &device.database, &device.stable].into_iter().chain(&device.gateway);
-        search.finds(names.chain(device.tags.iter().map(|(_, value)| value)).map(String::as_str))
-    });
+    devices.retain(|device| is_found(&search, device));
     let pager = Pager::new(&operator.params, "page", devices.len());
     let shown = pager.select(&devices);
     let newest = tokio::time::timeout(NEWEST_TIMEOUT, newest_rows(operator, shown)).await.unwrap_or_default();
-    let connections = mqtt.connections(&operator.session)?;
-    let connected: HashSet<_> = connections.iter().filter_map(|it| it.publisher.device_name()).collect();
-    let absent = if layout::is_cluster(operator) { "Not on this node" } else { "Not connected" };
-    let entry = |device: &MqttDevice| {
-        let state = match &device.gateway {
-            Some(gateway) => html! { span.muted { "Through " (gateway) } },
-            None if connected.contains(device.name.as_str()) => ui::badge(Tone::Good, "Connected"),
-            None => ui::badge(Tone::Neutral, absent),
-        };
-        row(operator, device, &state, newest.get(&device.name))
-    };
+    let registry = Registry::of(operator)?;
+    let entry =
+        |device: &MqttDevice| row(operator, device, &registry.state(device), newest.get(&device.name));
     Ok(html! {
         (Search::bar(operator, devices.len(), "device", "Name, table or tag"))
         @if devices.is_empty() { (Search::no_match()) } @else {
-            (ui::table("Devices", &HEADINGS, html! { @for device in shown { (entry(device)) } }))
+            (ui::table("Registered devices", &HEADINGS, html! { @for device in shown { (entry(device)) } }))
             (pager.links())
         }
     })
 }
 
-fn ways_in(mappings: usize) -> Markup {
+fn is_found(search: &Search, device: &MqttDevice) -> bool {
+    let names = [&device.name, &device.database, &device.stable].into_iter().chain(&device.gateway);
+    search.finds(names.chain(device.tags.iter().map(|(_, value)| value)).map(String::as_str))
+}
+
+/// The registered devices and their connections, which only super users see.
+pub(super) struct Registry {
+    engine: Arc<Engine>,
+    connected: HashSet<String>,
+    is_cluster: bool,
+}
+
+impl Registry {
+    pub fn of(operator: &Operator) -> Result<Self> {
+        let connections = operator.services.mqtt.connections(&operator.session)?;
+        let connected = connections.iter().filter_map(|it| it.publisher.device_name());
+        Ok(Self {
+            engine: Arc::clone(&operator.engine),
+            connected: connected.map(str::to_owned).collect(),
+            is_cluster: layout::is_cluster(operator),
+        })
+    }
+
+    /// The device that writes to a table with these tags.
+    pub fn device_of(
+        &self,
+        database: &str,
+        table: &str,
+        tags: &[(String, String)],
+    ) -> Option<Arc<MqttDevice>> {
+        let metadata = self.engine.metadata();
+        let tagged = tags.iter().filter(|(tag, _)| tag == DEVICE_TAG).map(|(_, name)| name.as_str());
+        let mut devices = tagged.chain([table]).filter_map(|name| metadata.mqtt().device(name));
+        devices.find(|device| device.database == database).cloned()
+    }
+
+    pub fn state(&self, device: &MqttDevice) -> Markup {
+        match &device.gateway {
+            Some(gateway) => html! { span.muted { "Through " (gateway) } },
+            None if self.connected.contains(&device.name) => ui::badge(Tone::Good, "Connected"),
+            None => {
+                ui::badge(Tone::Neutral, if self.is_cluster { "Not on this node" } else { "Not connected" })
+            }
+        }
+    }
+
+    /// Leads to the devices that the page's search finds. Those that have sent nothing have no table yet.
+    pub fn link(&self, operator: &Operator) -> Markup {
+        let search = Search::of(operator);
+        let count =
+            self.engine.metadata().mqtt().devices().filter(|device| is_found(&search, device)).count();
+        let params = Vec::from_iter(operator.params.get("search").map(|text| ("search", text)));
+        html! {
+            @if count > 0 {
+                p.muted.table-note {
+                    a href=(ui::href(Tab::Registered.path(), &params)) {
+                        (format::count(count as u64)) @if !search.is_empty() { " matching" }
+                        " registered device" @if count > 1 { "s" }
+                    }
+                    ". A registered device appears here with its first message."
+                }
+            }
+        }
+    }
+}
+
+fn none_yet(mappings: usize) -> Markup {
     html! {
         (ui::empty("No registered devices", html! {
             @if mappings == 0 { "Choose how your readings arrive." } @else {
@@ -66,6 +122,12 @@ fn ways_in(mappings: usize) -> Markup {
                 a href=(Tab::Mappings.path()) { (mappings) " mapping" @if mappings > 1 { "s" } } " need no registration."
             }
         }))
+        (ways_in())
+    }
+}
+
+pub(super) fn ways_in() -> Markup {
+    html! {
         div.ways-in {
             a.card href=(mapping::NEW) {
                 strong { "Map a topic" }
@@ -124,30 +186,32 @@ async fn newest_rows(operator: &Operator, devices: &[Arc<MqttDevice>]) -> HashMa
 }
 
 fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest: Option<&Newest>) -> Markup {
+    let name = &device.name;
+    html! {
+        tr data-key=(name) {
+            td.any-text {
+                @if let Some(it) = newest { a href=(series::href(&device.database, &it.table)) { (name) } } @else { (name) }
+                @if device.is_gateway { " " (ui::badge(Tone::Neutral, "Gateway")) }
+            }
+            td { (state) }
+            td { (layout::ago(operator, newest.map(|newest| newest.time_ms))) }
+            td.any-text { (device.database) "." (device.stable) }
+            td.any-text { @for (tag, value) in &device.tags { div { span.muted { (tag) " " } (layout::clip(value, 80)) } } }
+            td.number { (actions(device)) }
+        }
+    }
+}
+
+pub(super) fn actions(device: &MqttDevice) -> Markup {
     let (name, fields) = (&device.name, [("name", device.name.as_str())]);
-    let newest_ms = newest.map(|newest| newest.time_ms);
-    let table = statements::name(&[device.database.as_str(), newest.map_or(name, |it| &it.table).as_str()]);
-    let latest = layout::query_href(&format!("SELECT * FROM {table} ORDER BY _rowts DESC LIMIT 100"));
     let replace = format!("Give {name} a new token? The old one stops working at once.");
     let others = if device.is_gateway { " The devices that it has added are dropped too." } else { "" };
     let drop = format!("Drop the device {name}? It can no longer log in. Its rows stay.{others}");
     html! {
-        tr data-key=(name) {
-            td.any-text {
-                @if newest_ms.is_some() { a href=(latest) { (name) } } @else { (name) }
-                @if device.is_gateway { " " (ui::badge(Tone::Neutral, "Gateway")) }
-            }
-            td { (state) }
-            td { (layout::ago(operator, newest_ms)) }
-            td.any-text { (device.database) "." (device.stable) }
-            td.any-text { @for (tag, value) in &device.tags { div { span.muted { (tag) " " } (layout::clip(value, 80)) } } }
-            td.number {
-                @if device.gateway.is_none() {
-                    (Action { label: "New token", path: NEW_TOKEN, fields: &fields, confirm: Some(&replace) }) " "
-                }
-                (Action { label: "Drop", path: DROP_DEVICE, fields: &fields, confirm: Some(&drop) })
-            }
+        @if device.gateway.is_none() {
+            (Action { label: "New token", path: NEW_TOKEN, fields: &fields, confirm: Some(&replace) }) " "
         }
+        (Action { label: "Drop", path: DROP_DEVICE, fields: &fields, confirm: Some(&drop) })
     }
 }
 
