@@ -143,6 +143,12 @@ async fn the_live_demo_has_data_for_every_page_and_survives_a_visitor() {
     wait_for_row(connection, "SHOW DEAD LETTERS FROM voltage_webhook", is_surge).await;
     wait_for_row(connection, "SHOW ALARMS ACTIVE", |row| text(row, "originator") == "boiler1").await;
     wait_for_row(connection, "SHOW ALARMS CLEARED", |row| text(row, "originator") == "boiler2").await;
+    wait_for_row(connection, "SHOW ALARMS", |row| text(row, "type") == "voltage_surge").await;
+    // The history has 720 readings.
+    wait_for_row(connection, "SELECT COUNT(kwh) FROM plant.heat_meters", |row| {
+        row.get::<i64>(0).unwrap() > 720
+    })
+    .await;
 
     // A visitor breaks things, and repairs one of them.
     query(connection, "DISABLE INTEGRATION voltage_webhook").await;

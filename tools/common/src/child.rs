@@ -106,6 +106,8 @@ pub struct ServerProcess {
     pub postgres_address: Option<String>,
     /// Likewise, if it was started with `--kafka`.
     pub kafka_address: Option<String>,
+    /// Likewise, if it was started with `--mqtt`.
+    pub mqtt_address: Option<String>,
     /// Keeps the gRPC port while the process is dead, so that its successor can listen there.
     _reservation: Option<TcpSocket>,
 }
@@ -151,6 +153,7 @@ impl ServerProcess {
             http_address: http_address.to_owned(),
             postgres_address,
             kafka_address: field("kafka=").map(str::to_owned),
+            mqtt_address: field("mqtt=").map(str::to_owned),
             _reservation: reservation,
         })
     }

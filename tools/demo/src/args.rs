@@ -10,7 +10,7 @@ use clap::Args;
     after_help = "Starts its own server on a free port with a temporary data directory, and removes both on exit.\n\
                   It kills that server and one consumer on purpose to show recovery.\n\n\
                   With --keep it skips that tour. The server stays up with simulated devices, consumers, an integration,\n\
-                  a rule chain and a stream until Ctrl-C, and the command prints the address of the web console."
+                  a rule chain, an alert and a stream until Ctrl-C, and the command prints the address of the web console."
 )]
 pub struct DemoArgs {
     /// Skip the tour, run a server with live data for the console, and keep its data directory

@@ -15,7 +15,7 @@ use crate::scenario::METERS;
 use crate::screen::Screen;
 
 const BOILERS: u32 = 4;
-const HISTORY_MINUTES: i32 = 60;
+pub(super) const HISTORY_MINUTES: i32 = 60;
 const HISTORY_STEP_SECONDS: usize = 10;
 /// The devices make up for a delay of up to this long. A longer one, as after a suspend, leaves a gap.
 const CATCH_UP_SECONDS: i32 = 30;
@@ -148,7 +148,7 @@ impl<'a> Devices<'a> {
     }
 }
 
-fn unix_seconds() -> i64 {
+pub(super) fn unix_seconds() -> i64 {
     unix_time_ns() / 1_000_000_000
 }
 

@@ -5,6 +5,7 @@
 
 mod consumers;
 mod devices;
+mod heat_meter;
 mod retry;
 mod schema;
 mod servers;
@@ -17,6 +18,7 @@ use model::Result;
 use tool_common::Signals;
 
 use self::devices::{Devices, Fleet};
+use self::heat_meter::HeatMeter;
 use self::servers::Servers;
 use super::screen::Screen;
 use super::webhook::{Response, Webhook};
@@ -45,6 +47,7 @@ struct Addresses {
     /// Of all nodes, separated by commas.
     grpc: String,
     http: String,
+    mqtt: String,
     postgres: Option<String>,
     kafka: Option<String>,
 }
@@ -61,6 +64,7 @@ async fn serve(servers: &mut Servers, args: &DemoArgs, screen: &Screen) -> Resul
     let addresses = Addresses {
         grpc: servers.grpc(),
         http: servers.http(),
+        mqtt: servers.mqtt()?,
         postgres: servers.postgres(),
         kafka: servers.kafka(),
     };
@@ -81,12 +85,15 @@ async fn load_history(grpc: String, replicas: u32) -> Result<()> {
 async fn simulate(addresses: &Addresses, screen: &Screen) -> Result<()> {
     let connection = Connection::open(ConnectionSettings::new(&addresses.grpc)).await?;
     let webhook = Webhook::start("voltage", check_reading).await?;
-    schema::create_pipelines(&connection, &webhook.url).await?;
+    let heat_meter = HeatMeter::new(&addresses.mqtt);
+    schema::create_pipelines(&connection, &webhook.url, &heat_meter.token).await?;
+    heat_meter.publish_history().await?;
     print_welcome(screen, addresses, connection.settings());
     let devices = Devices::new(&connection);
     tokio::join!(
         devices.run(Fleet::Meters, screen),
         devices.run(Fleet::Boilers, screen),
+        heat_meter.run(screen),
         consumers::run(&connection, screen),
         schema::limit_alarm_events(&connection),
     );
@@ -108,9 +115,11 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
     screen.print(
         "
    Data          100 meters in demo.meters and 4 boilers in plant.boilers, with an hour of history
+   MQTT device   heat1 publishes its counter to plant.heat_meters
    Consumers     billing keeps up, analytics falls behind, and report is idle between its runs
    Integration   voltage_webhook forwards the topic high_voltage; surges become dead letters
    Rule chain    Boiler alarms raises and clears alarms; boiler1 is always too hot
+   Alert         voltage_surge raises an alarm for each surge
    Stream        per_minute writes averages to demo.meters_1m
 ",
     );
@@ -118,6 +127,7 @@ fn print_welcome(screen: &Screen, addresses: &Addresses, login: &ConnectionSetti
     screen.print(format_args!("Dashboard: http://{}/console/dashboards/view?name=demo", addresses.http));
     screen.print(format_args!("Login:     {} / {}", login.user, login.password));
     screen.print(format_args!("SQL:       tidemark sql -h {}", addresses.grpc));
+    screen.print(format_args!("MQTT:      {}", addresses.mqtt));
     if let Some(postgres) = &addresses.postgres {
         screen.print(format_args!("psql:      psql postgresql://{}@{postgres}/demo", login.user));
     }

@@ -5,6 +5,9 @@ use std::time::Duration;
 use client::Connection;
 use model::{Code, Result, quote_text};
 
+use super::heat_meter;
+use crate::meters::location;
+
 /// Bounds the disk and memory of a demo that runs for days.
 const RETENTION: &str = "DURATION 6h KEEP 1d BUFFER 8 WAL_SEGMENT_SIZE 1024 WAL_RETENTION_PERIOD 3600";
 const CHAIN: &str = include_str!("boiler_alarms.json");
@@ -24,7 +27,11 @@ pub(super) async fn create_tables(connection: &Connection, replicas: u32) -> Res
 }
 
 /// The integration and the queue start at the end of their topics, so they skip the history.
-pub(super) async fn create_pipelines(connection: &Connection, webhook_url: &str) -> Result<()> {
+pub(super) async fn create_pipelines(
+    connection: &Connection,
+    webhook_url: &str,
+    device_token: &str,
+) -> Result<()> {
     let statements = [
         "CREATE TOPIC readings AS STABLE demo.meters",
         "CREATE TOPIC high_voltage AS SELECT ts, tbname, location, voltage FROM demo.meters WHERE voltage > 238",
@@ -47,6 +54,13 @@ pub(super) async fn create_pipelines(connection: &Connection, webhook_url: &str)
             quote_text(CHAIN)
         ),
         "ALTER QUEUE Boilers BIND TOPIC boilers",
+        "CREATE ALERT voltage_surge ON demo.meters WHEN voltage > 250 SEVERITY WARNING",
+        &format!(
+            "CREATE MQTT DEVICE {} TOKEN {} INTO plant.heat_meters TAGS (location = {})",
+            quote_text(heat_meter::NAME),
+            quote_text(device_token),
+            quote_text(location(1))
+        ),
     ];
     execute(connection, &statements).await
 }

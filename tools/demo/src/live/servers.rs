@@ -70,6 +70,9 @@ impl Servers {
                 let port = if is_first { kafka.port() } else { 0 };
                 command.args(["--kafka", &SocketAddr::new(kafka.ip(), port).to_string()]);
             }
+            if is_first {
+                command.args(["--mqtt", &loopback(0).to_string()]);
+            }
             command.args(args.insecure.then_some("--insecure"));
             if let Some(first) = self.nodes.first().filter(|_| !is_first) {
                 command.args(["--join", &first.address]);
@@ -90,6 +93,12 @@ impl Servers {
     /// The first node's HTTP address.
     pub(super) fn http(&self) -> String {
         self.nodes.first().map(|node| node.http_address.clone()).unwrap_or_default()
+    }
+
+    /// The first node's MQTT address.
+    pub(super) fn mqtt(&self) -> Result<String> {
+        let address = self.nodes.first().and_then(|node| node.mqtt_address.clone());
+        address.ok_or_else(|| Error::internal("the demo's server has no MQTT listener"))
     }
 
     /// The first node's PostgreSQL address, if it has one.

@@ -9,6 +9,13 @@ pub(super) const SURGE_VOLTS: i64 = 262;
 const SURGE_METER: u32 = 12;
 const SURGE_PERIOD_SECONDS: i32 = 90;
 
+/// The counter of a heat meter whose power swings between 20 and 100 kW every half hour.
+pub(super) fn heat_kwh(second: i32) -> f64 {
+    let hours = f64::from(second) / 3_600.0;
+    let kwh = 82_600.0 + 60.0 * hours + 40.0 * (2.0 * TAU * hours).sin() / (2.0 * TAU);
+    (kwh * 1_000.0).round() / 1_000.0
+}
+
 /// What a meter is connected to.
 #[derive(Clone, Copy)]
 pub(super) enum Load {
