@@ -67,6 +67,12 @@ fn dashboards() {
 
 #[test]
 #[ignore = "real clients: needs Python and Chromium; run tests/clients/run"]
+fn consumption_dashboards() {
+    browse("consumption");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and Chromium; run tests/clients/run"]
 fn alerts_and_alarms() {
     browse("alerts");
 }

@@ -35,7 +35,7 @@ async function preview(form) {
   const fields = new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, `${value}`]));
   body.ariaBusy = null;
   if (hasQuery(form) && !fields.get("sql")?.trim()) {
-    const properties = { className: "muted loading", textContent: "Choose a table, or write a query." };
+    const properties = { className: "muted loading", textContent: "Complete the choices, or write a query." };
     return body.replaceChildren(Object.assign(document.createElement("p"), properties));
   }
   if (guessesType) fields.delete("type");
@@ -63,14 +63,17 @@ async function build(form, reset) {
   const { signal } = (builderRequest = new AbortController());
   const [builder, columns] = [find("#builder", HTMLElement), find("#builder-columns", HTMLElement)];
   const params = new URLSearchParams({ type: `${new FormData(form).get("type")}` });
-  for (const { dataset, value } of builder.querySelectorAll("select")) {
+  for (const { dataset, value } of [...builder.querySelectorAll("select"), ...builder.querySelectorAll("input")]) {
     if (dataset["choice"] && !reset.includes(dataset["choice"])) params.set(dataset["choice"], value);
   }
   if (!params.get("table")) return columns.replaceChildren();
   const { content } = await fetchFragment(`${builder.dataset["source"]}?${params}`, signal);
   if (signal.aborted) return;
   const focused = columns.querySelector(":focus")?.id;
+  const limit = columns.querySelector("#builder-limit");
   columns.replaceChildren(content);
+  // The old field has the caret, and the text that is not a number yet.
+  if (limit) columns.querySelector("#builder-limit")?.replaceWith(limit);
   if (focused) document.getElementById(focused)?.focus();
   const source = columns.querySelector("[data-sql]");
   if (!source) return;
@@ -123,7 +126,10 @@ export function editPanel(form) {
     else if (name === "id") find("#new-name", HTMLElement).hidden = new FormData(form).get("id") !== "";
     else if (name !== "title" && name !== "new_name") {
       clearTimeout(typing);
-      typing = setTimeout(() => preview(form), /^(sql$|unit$|threshold_)/.test(name ?? "") ? TYPING_PAUSE_MS : 0);
+      typing = setTimeout(
+        () => preview(form),
+        /^(sql$|unit$|decimals$|threshold_)/.test(name ?? "") ? TYPING_PAUSE_MS : 0,
+      );
     }
   });
   /** @type {(from: string, to: string) => void} */

@@ -45,7 +45,7 @@ def open_console(browser, http):
             page.get_by_label("User").fill(user)
             page.get_by_label("Password").fill(password)
             page.get_by_role("button", name="Log in").click()
-            page.wait_for_url(re.compile("/console/(dashboards)?$"))
+            page.wait_for_url(re.compile(r"/console/(dashboards(/view\?id=\d+)?)?$"))
         return page
 
     yield open_

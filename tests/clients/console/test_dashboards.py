@@ -427,6 +427,10 @@ def test_the_dashboard_of_the_demo_shows_its_tables(blank_page, create, sql):
         sql(f"CREATE DATABASE {database.split('.')[0]}")
         sql(f"CREATE STABLE {database} (ts TIMESTAMP, {columns}) TAGS (location VARCHAR(24))")
         sql(f"INSERT INTO {database}1 USING {database} TAGS ('north') VALUES (NOW - 1m, 10, 240)")
-    demo = json.loads(DEMO.read_text())
+    sql("CREATE TABLE plant.heat_meters (ts TIMESTAMP, kwh DOUBLE)")
+    sql("INSERT INTO plant.heat_meters VALUES (NOW - 2m, 10) (NOW - 1m, 11)")
+    sql("CREATE ALERT surge ON demo.meters WHEN voltage > 250")
+    sql("INSERT INTO demo.meters1 VALUES (NOW, 10, 262)")
+    demo = json.loads(DEMO.read_text()) | {"refresh": "2s"}
     blank_page.goto(create("demo", **demo))
     expect(blank_page.locator(".panel :is(.tiles, .chart, table)")).to_have_count(len(demo["panels"]))

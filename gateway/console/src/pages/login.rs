@@ -11,6 +11,7 @@ use gateway_http::{Gateway, Params, Peer};
 use maud::html;
 use model::{Code, Error, Origin, Result};
 
+use super::dashboards::LANDING;
 use crate::ui::{self, Section};
 use crate::web::{CSRF_HEADER, Navigation, Operator, Reply, cookies, fragment, navigate};
 
@@ -26,7 +27,8 @@ pub(super) fn routes() -> Router<Gateway> {
 }
 
 async fn home(operator: Operator) -> Redirect {
-    Redirect::to(Navigation::of(&operator).home().path())
+    let navigation = Navigation::of(&operator);
+    Redirect::to(if navigation.only_reads() { LANDING } else { navigation.home().path() })
 }
 
 async fn page(State(gateway): State<Gateway>, uri: Uri, headers: HeaderMap) -> Response {

@@ -39,6 +39,11 @@ impl Navigation {
         }
     }
 
+    /// Whether she starts at her dashboard, instead of at [`Self::home`].
+    pub const fn only_reads(self) -> bool {
+        !(self.is_super || self.writes || self.integrates)
+    }
+
     /// The first page after the login.
     pub const fn home(self) -> Section {
         if self.sees_system && (self.writes || self.integrates) {

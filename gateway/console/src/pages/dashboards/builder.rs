@@ -19,21 +19,26 @@ use crate::web::{Operator, Reply, fragment};
 /// Of each database. Any other table can be named in SQL.
 const TABLES_MAX: usize = 200;
 const DATABASES_MAX: usize = 50;
-const FUNCTIONS: [(&str, &str); 6] = [
+const CONSUMPTION: &str = "CONSUMPTION";
+const FUNCTIONS: [(&str, &str); 7] = [
     ("AVG", "Average"),
     ("MIN", "Minimum"),
     ("MAX", "Maximum"),
     ("SUM", "Sum"),
+    (CONSUMPTION, "Consumption of a meter"),
     ("LAST", "Last value"),
     ("COUNT", "Count"),
 ];
+/// The lengths of windows, besides the one that suits the range.
+const WINDOWS: [(&str, &str); 2] = [("1d", "Day"), ("1n", "Month")];
 /// The choice of one series for all rows. No tag is named so.
 const NO_SPLIT: &str = " ";
 /// The choice of a series for each combination of the [`naming_tags`].
 const ALL_TAGS: &str = " *";
 
-/// Without `table`, the selector of tables. With it, those for `column`, `function` and `split`, and the query in
-/// `data-sql`. A choice that is missing or does not fit the others gets a default.
+/// Without `table`, the selector of tables. With it, those for `column`, `function`, `limit`, `split` and `window`,
+/// and the query in `data-sql`. A choice that is missing or does not fit the others gets a default. Only `limit` has none,
+/// and the query is empty until it is given.
 pub(super) async fn choices(operator: Operator, Extension(slots): Extension<Arc<Slots>>) -> Reply {
     Ok(fragment(slots.run(&operator, Box::pin(render(&operator))).await?))
 }
@@ -46,7 +51,7 @@ async fn render(operator: &Operator) -> Result<Markup> {
     let Some((database, name)) = chosen? else { return Ok(table_selector(&table_names(operator).await)) };
     let table =
         Table::describe(operator, &operator.context(), ObjectName::new(Some(&database), name)).await?;
-    let wishes = ["column", "function", "split"].map(|name| params.get(name));
+    let wishes = ["column", "function", "limit", "split", "window"].map(|name| params.get(name));
     let is_hashed = has_generated_names(operator, &table).await?;
     Ok(match Choice::new(&table, Kind::of(params)?.unwrap_or_default(), wishes, is_hashed) {
         Some(choice) => choice.render(),
@@ -98,7 +103,10 @@ struct Choice<'a> {
     kind: Kind,
     column: &'a Column,
     function: &'static str,
+    /// The second argument of CONSUMPTION.
+    limit: Option<f64>,
     split: Option<&'a str>,
+    window: Option<&'static str>,
 }
 
 impl<'a> Choice<'a> {
@@ -106,7 +114,7 @@ impl<'a> Choice<'a> {
     fn new(
         table: &'a Table,
         kind: Kind,
-        [column, function, split]: [Option<&str>; 3],
+        [column, function, limit, split, window]: [Option<&str>; 5],
         is_hashed: bool,
     ) -> Option<Self> {
         let columns = || columns(table, kind);
@@ -115,7 +123,7 @@ impl<'a> Choice<'a> {
             column.or_else(|| columns().find(|known| is_number(known))).or_else(|| columns().next())?;
         let default =
             if matches!(kind, Kind::Chart | Kind::Bar) && is_number(column) { "AVG" } else { "LAST" };
-        let function = functions(column).map(|(name, _)| name).find(|name| Some(*name) == function);
+        let function = functions(table, column).map(|(name, _)| name).find(|name| Some(*name) == function);
         let tags = Vec::from_iter(table.selectable_tags().map(|tag| tag.name.as_str()));
         let naming = naming_tags(table);
         let split = match (tags.iter().find(|tag| Some(**tag) == split), tags.as_slice()) {
@@ -127,7 +135,15 @@ impl<'a> Choice<'a> {
             (Some(tag), _) | (None, [tag, TBNAME] | [.., tag]) => Some(*tag),
             (None, []) => None,
         };
-        Some(Self { table, kind, column, function: function.unwrap_or(default), split })
+        let limit = limit
+            .and_then(|text| text.trim().parse().ok())
+            .filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
+        let window = WINDOWS.into_iter().map(|(length, _)| length).find(|length| Some(*length) == window);
+        Some(Self { table, kind, column, function: function.unwrap_or(default), limit, split, window })
+    }
+
+    fn needs_limit(&self) -> bool {
+        self.function == CONSUMPTION && self.kind != Kind::Table
     }
 
     fn sql(&self) -> String {
@@ -143,15 +159,20 @@ impl<'a> Choice<'a> {
         });
         let key = split.as_ref().map(|split| format!("{split}, ")).unwrap_or_default();
         let by = |clause: &str| split.as_ref().map(|split| format!("\n{clause} {split}")).unwrap_or_default();
-        let value = format!("{}({column}) AS {column}", self.function);
+        let value = match (self.needs_limit(), self.limit) {
+            (false, _) => format!("{}({column}) AS {column}", self.function),
+            (true, Some(limit)) => format!("{CONSUMPTION}({column}, {limit}) AS {column}"),
+            (true, None) => return String::new(),
+        };
         match (self.kind, self.table.time().map(name)) {
-            (Kind::Bar, _) if split.is_some() => {
+            (Kind::Bar, _) if split.is_some() && self.window.is_none() => {
                 format!("SELECT {key}{value}\nFROM {table}{}", by("GROUP BY"))
             }
             (Kind::Chart | Kind::Bar, _) => {
                 format!(
-                    "SELECT _wstart, {key}{value}\nFROM {table}{}\nINTERVAL($interval)",
-                    by("PARTITION BY")
+                    "SELECT _wstart, {key}{value}\nFROM {table}{}\nINTERVAL({})",
+                    by("PARTITION BY"),
+                    self.window.unwrap_or("$interval")
                 )
             }
             (Kind::Value, _) => format!("SELECT {key}{value}\nFROM {table}{}", by("GROUP BY")),
@@ -175,7 +196,19 @@ impl<'a> Choice<'a> {
             label hidden[self.kind == Kind::Table] {
                 "Function"
                 select #builder-function data-choice="function" {
-                    @for (name, label) in functions(self.column) { option value=(name) selected[name == self.function] { (label) } }
+                    @for (name, label) in functions(self.table, self.column) { option value=(name) selected[name == self.function] { (label) } }
+                }
+            }
+            label hidden[!self.needs_limit()] {
+                "Most in an hour"
+                input #builder-limit data-choice="limit" inputmode="decimal" value=[self.limit] autocomplete="off";
+                small { "Required: a number, such as 50, that no meter exceeds. A larger step counts as a fault." }
+            }
+            label hidden[!matches!(self.kind, Kind::Chart | Kind::Bar)] {
+                "Per"
+                select #builder-window data-choice="window" {
+                    option value="" { (if self.kind == Kind::Bar && self.split.is_some() { "Whole range" } else { "Automatic window" }) }
+                    @for (length, label) in WINDOWS { option value=(length) selected[Some(length) == self.window] { (label) } }
                 }
             }
             label hidden[self.table.selectable_tags().next().is_none()] {
@@ -215,9 +248,14 @@ const fn is_number(column: &Column) -> bool {
     matches!(column.of_type, Type::Integer | Type::Fraction)
 }
 
-fn functions(column: &Column) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let is_number = is_number(column);
-    FUNCTIONS.into_iter().filter(move |(name, _)| is_number || matches!(*name, "LAST" | "COUNT"))
+fn functions(table: &Table, column: &Column) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let (is_number, is_view) = (is_number(column), table.is_view);
+    FUNCTIONS.into_iter().filter(move |(name, _)| match *name {
+        "LAST" | "COUNT" => true,
+        // A view does not tell its counters apart.
+        CONSUMPTION => is_number && !is_view,
+        _ => is_number,
+    })
 }
 
 #[cfg(test)]
@@ -240,7 +278,7 @@ mod tests {
             (&["group_id", "site"][..], true, "site"),
             (&["group_id"][..], true, "tbname"),
         ] {
-            let sql = Choice::new(&table(tags), Kind::Chart, [None; 3], is_hashed).unwrap().sql();
+            let sql = Choice::new(&table(tags), Kind::Chart, [None; 5], is_hashed).unwrap().sql();
             assert!(sql.contains(&format!("PARTITION BY {keys}\n")), "{sql}");
         }
     }
@@ -248,5 +286,26 @@ mod tests {
     #[test]
     fn the_selector_offers_the_hash_of_a_stream_last() {
         assert_eq!(tags::names(&[table(&["group_id", "site"])], None), ["site", "tbname", "group_id"]);
+    }
+
+    #[test]
+    fn consumption_needs_a_limit_and_bars_can_be_days_or_months() {
+        let table = table(&["meter"]);
+        let sql = |limit, window| {
+            Choice::new(&table, Kind::Bar, [None, Some(CONSUMPTION), limit, None, window], false)
+                .unwrap()
+                .sql()
+        };
+        assert_eq!(
+            sql(Some(" 2.5"), Some("1n")),
+            "SELECT _wstart, meter, CONSUMPTION(v, 2.5) AS v\nFROM d.s\nPARTITION BY meter\nINTERVAL(1n)"
+        );
+        assert_eq!(
+            sql(Some("50"), Some("1d) --")),
+            "SELECT meter, CONSUMPTION(v, 50) AS v\nFROM d.s\nGROUP BY meter"
+        );
+        for limit in [None, Some("0"), Some("inf"), Some("1,5"), Some("1) --")] {
+            assert_eq!(sql(limit, None), "", "{limit:?}");
+        }
     }
 }

@@ -11,6 +11,7 @@ use super::thresholds::Thresholds;
 pub(super) const PANELS_MAX: usize = 50;
 pub(super) const TITLE_CHARS_MAX: usize = 200;
 pub(super) const UNIT_CHARS_MAX: usize = 20;
+pub(super) const DECIMALS_MAX: u8 = 10;
 const SQL_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,8 +46,14 @@ pub(super) struct Panel {
     pub dialect: SqlDialect,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unit: String,
+    /// The digits after the point. Without it, each type of panel has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decimals: Option<u8>,
     #[serde(default)]
     pub width: Width,
+    /// Whether the series of a bar chart are drawn on top of each other.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stacked: bool,
     /// Whether the query keeps its own conditions on time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignore_range: bool,
@@ -95,9 +102,26 @@ impl Kind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Width {
+    Narrow,
     #[default]
     Half,
     Full,
+}
+
+impl Width {
+    pub const ALL: [(Self, &str); 3] = [(Self::Narrow, "Narrow"), (Self::Half, "Half"), (Self::Full, "Full")];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Narrow => "narrow",
+            Self::Half => "half",
+            Self::Full => "full",
+        }
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().map(|(width, _)| width).find(|width| width.name() == name)
+    }
 }
 
 impl Definition {
@@ -152,6 +176,13 @@ impl Definition {
 
 impl Panel {
     pub fn check(&self) -> Result<()> {
+        if self.decimals > Some(DECIMALS_MAX) {
+            return Err(Error::text(
+                Code::DocumentInvalid,
+                format!("a panel shows at most {DECIMALS_MAX} decimals"),
+            )
+            .hint("choose fewer"));
+        }
         let sizes = [
             ("title", self.title.chars().count(), TITLE_CHARS_MAX, "characters"),
             ("unit", self.unit.chars().count(), UNIT_CHARS_MAX, "characters"),
@@ -196,6 +227,7 @@ mod tests {
         let definition = Definition::parse(text).unwrap();
         let json = definition.to_json().unwrap();
         assert_eq!(json.matches("thresholds").count(), 1, "an older release refuses the member");
+        assert!(!["columns", "decimals", "stacked"].iter().any(|newer| json.contains(newer)), "{json}");
         assert_eq!(Definition::parse(&json).unwrap(), definition);
     }
 
@@ -217,6 +249,7 @@ mod tests {
                 r#"{"panels": [{"title": "t", "sql": "", "thresholds": {"base": "pink"}}]}"#,
                 "`green`, `amber`",
             ),
+            (r#"{"panels": [{"title": "t", "sql": "", "decimals": 11}]}"#, "at most 10 decimals (panel 1)"),
             (r#"{"panels": ["#, "EOF"),
             (&many, "at most 50 panels"),
             (&unit, "a unit has at most 20 characters (panel 2)"),

@@ -11,7 +11,7 @@ use model::document::NAME_BYTES_MAX;
 use model::{Result, SqlDialect, Zone};
 use serde_json::Number;
 
-use super::definition::{Definition, Kind, Panel, TITLE_CHARS_MAX, UNIT_CHARS_MAX, Width};
+use super::definition::{DECIMALS_MAX, Definition, Kind, Panel, TITLE_CHARS_MAX, UNIT_CHARS_MAX, Width};
 use super::range::Range;
 use super::selection::Selection;
 use super::slots::Slots;
@@ -154,9 +154,19 @@ fn display_fields(panel: &Panel) -> Markup {
         div.fields {
             label { "Title" input name="title" value=(panel.title) maxlength=(TITLE_CHARS_MAX) autocomplete="off"; }
             label.needs-query { "Unit" input name="unit" value=(panel.unit) maxlength=(UNIT_CHARS_MAX) autocomplete="off"; }
+            label {
+                "Width"
+                select name="width" {
+                    @for (width, label) in Width::ALL { option value=(width.name()) selected[width == panel.width] { (label) } }
+                }
+            }
+            label.needs-query {
+                "Decimals"
+                input name="decimals" type="number" min="0" max=(DECIMALS_MAX) value=[panel.decimals] placeholder="Automatic";
+            }
         }
         div.actions.switches {
-            label { input type="checkbox" name="full_width" value="true" checked[panel.width == Width::Full]; "Full width" }
+            label.needs-bars { input type="checkbox" name="stacked" value="true" checked[panel.stacked]; "Stack the bars" }
             label.needs-query { input type="checkbox" name="ignore_range" value="true" checked[panel.ignore_range]; "Ignore the time range" }
         }
     }
@@ -173,6 +183,9 @@ fn threshold_fields(thresholds: &Thresholds) -> Markup {
         details.thresholds.needs-query open[!thresholds.is_empty()] {
             summary { "Colours by threshold" }
             div.fields {
+                label for="threshold-columns" { "Only for the columns" }
+                input #threshold-columns name="threshold_columns" value=(thresholds.columns.join(", "))
+                    placeholder="All numbers" autocomplete="off" autocapitalize="none";
                 label for="base-colour" { "Below the lowest threshold" }
                 select #base-colour name="base_colour" { (options(thresholds.base)) }
                 @for index in 0..STEPS_MAX {
@@ -205,14 +218,25 @@ fn read_thresholds(fields: &Params) -> Result<Thresholds> {
         }
     }
     steps.cold_sort_by(|a, b| a.value().total_cmp(&b.value()));
-    Ok(Thresholds { base: colour("base_colour")?, steps })
+    let columns = column_names(fields.get("threshold_columns").unwrap_or_default());
+    Ok(Thresholds { base: colour("base_colour")?, steps, columns })
+}
+
+/// Splits a list at its commas, except for those in a name such as `round(v, 1)`.
+fn column_names(list: &str) -> Vec<String> {
+    let mut depth = 0;
+    let names = list.split(|character| {
+        depth += i32::from(character == '(') - i32::from(character == ')');
+        character == ',' && depth <= 0
+    });
+    names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
 /// The panel that the fields of the form describe.
 fn read(fields: &Params) -> Result<Panel> {
     let (kind, none) = (Kind::of(fields)?.unwrap_or_default(), Params::of_form(&[])?);
     let title = fields.get("title").unwrap_or_default().trim().to_owned();
-    let width = if fields.flag("full_width")? { Width::Full } else { Width::Half };
+    let width = fields.parse("width", "narrow, half or full", Width::parse)?.unwrap_or_default();
     // The form hides the other fields of an alarm panel.
     let fields = if kind == Kind::Alarms { &none } else { fields };
     let text = |name| fields.get(name).unwrap_or_default();
@@ -223,7 +247,9 @@ fn read(fields: &Params) -> Result<Panel> {
         database: fields.get("database").map(str::to_owned),
         dialect: fields.get("dialect").map(SqlDialect::parse).transpose()?.unwrap_or_default(),
         unit: text("unit").trim().to_owned(),
+        decimals: fields.parse("decimals", "a whole number from 0 to 10", |text| text.parse().ok())?,
         width,
+        stacked: kind == Kind::Bar && fields.flag("stacked")?,
         ignore_range: fields.flag("ignore_range")?,
         thresholds: read_thresholds(fields)?,
     };
@@ -308,7 +334,7 @@ mod tests {
     #[test]
     fn thresholds_are_sorted_and_empty_rows_are_skipped() {
         let form = "base_colour=red&threshold_0=50&colour_0=green&threshold_1=&colour_1=red&threshold_3=.5&colour_3=amber";
-        let Thresholds { base, steps } = panel(form).unwrap().thresholds;
+        let Thresholds { base, steps, .. } = panel(form).unwrap().thresholds;
         let steps = Vec::from_iter(steps.iter().map(|step| (step.value(), step.colour)));
         assert_eq!((base, steps), (Colour::Red, vec![(0.5, Colour::Amber), (50.0, Colour::Green)]));
         assert!(panel("base_colour=none&colour_0=red").unwrap().thresholds.is_empty());
@@ -319,9 +345,20 @@ mod tests {
 
     #[test]
     fn an_alarm_panel_keeps_none_of_the_hidden_fields() {
-        let alarms =
-            panel("type=alarms&title=A&full_width=true&sql=SELECT+1&unit=V&base_colour=red").unwrap();
+        let alarms = panel("type=alarms&title=A&width=full&sql=SELECT+1&unit=V&base_colour=red").unwrap();
         assert_eq!((alarms.title.as_str(), alarms.width), ("A", Width::Full));
         assert!(alarms.sql.is_empty() && alarms.unit.is_empty() && alarms.thresholds.is_empty());
+    }
+
+    #[test]
+    fn the_options_of_the_display_are_read() {
+        let bars =
+            panel("type=bar&stacked=true&decimals=0&width=narrow&threshold_columns=a,+round(v,+1),").unwrap();
+        assert_eq!((bars.stacked, bars.decimals, bars.width), (true, Some(0), Width::Narrow));
+        assert_eq!(bars.thresholds.columns, ["a", "round(v, 1)"]);
+        assert!(!panel("type=table&stacked=true&decimals=").unwrap().stacked);
+        for form in ["decimals=11", "decimals=-1", "width=wide"] {
+            assert!(panel(form).is_err(), "{form}");
+        }
     }
 }

@@ -1,13 +1,17 @@
 //! The list of dashboards, and the ways to a new one.
 
-use axum::response::Response;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
 use model::document::NAME_BYTES_MAX;
 use model::{Code, Result};
 
 use super::definition::Definition;
+use super::slots::Slots;
 use super::stored::{self, KIND, link};
-use super::{CREATE, EDITOR, IMPORT, VIEW, invalid};
+use super::{CREATE, EDITOR, IMPORT, VIEW, invalid, landing};
 use crate::internal;
 use crate::ui::{self, Section, Tone, format};
 use crate::web::{Form, Operator, Reply, navigate};
@@ -15,7 +19,11 @@ use crate::web::{Form, Operator, Reply, navigate};
 /// The databases that an empty list names.
 const DATABASES_MAX: usize = 10;
 
-pub(super) async fn page(operator: Operator) -> Response {
+/// With `open=first`, it leads to the user's dashboard if she has one.
+pub(super) async fn page(operator: Operator, Extension(slots): Extension<Arc<Slots>>) -> Response {
+    if operator.params.get("open") == Some("first") {
+        return landing::redirect(&operator, &slots).await.into_response();
+    }
     let content = render(&operator).await;
     operator.page(Section::Dashboards, "Dashboards", content)
 }

@@ -11,6 +11,7 @@ mod download;
 mod editor;
 mod filter;
 mod labelling;
+mod landing;
 mod list;
 mod page;
 mod panel;
@@ -34,6 +35,8 @@ use model::{Code, Error};
 use self::slots::Slots;
 use crate::ui::Section;
 
+/// Leads a reader to her dashboard.
+pub(super) const LANDING: &str = "/console/dashboards?open=first";
 const VIEW: &str = "/console/dashboards/view";
 const CREATE: &str = "/console/dashboards/create";
 const IMPORT: &str = "/console/dashboards/import";

@@ -115,7 +115,7 @@ impl Frame<'_> {
     fn render(&self, may_change: bool) -> Markup {
         let panel = self.panel;
         html! {
-            section.card.panel.full[panel.width == Width::Full] aria-label=(panel.title) data-key=(self.key())
+            section.card.panel.(panel.width.name()) aria-label=(panel.title) data-kind=(panel.kind.name()) data-key=(self.key())
                 data-source=(self.link(DATA)) {
                 div.panel-head {
                     h2 {
@@ -136,7 +136,10 @@ impl Frame<'_> {
     }
 
     fn options(&self) -> Markup {
-        let is_full = self.panel.width == Width::Full;
+        // Only a single value fits a narrow panel.
+        let is_offered = |width: Width| {
+            width != self.panel.width && (width != Width::Narrow || self.panel.kind == Kind::Value)
+        };
         html! {
             a href=(self.link(EDITOR)) { "Edit" }
             form method="post" action=(ARRANGE) {
@@ -144,7 +147,9 @@ impl Frame<'_> {
                 input type="hidden" name="panel" value=(self.index);
                 button name="change" value="earlier" disabled[self.index == 0] { "Move up" }
                 button name="change" value="later" disabled[self.index + 1 == self.panels.len()] { "Move down" }
-                button name="change" value="resize" { (if is_full { "Half width" } else { "Full width" }) }
+                @for (width, label) in Width::ALL {
+                    @if is_offered(width) { button name="change" value=(width.name()) { (label) " width" } }
+                }
                 button name="change" value="duplicate" { "Duplicate" }
                 button.danger name="change" value="remove" data-confirm={ "Remove the panel " (self.panel.title) "?" } {
                     "Remove"
@@ -176,16 +181,16 @@ pub(super) async fn arrange(operator: Operator, form: Form) -> Reply {
     let (position, done) = match form.required("change")? {
         "earlier" => (Some(index.saturating_sub(1)), "Moved"),
         "later" => (Some(panels.len().min(index + 1)), "Moved"),
-        "resize" => {
-            panel.width = if panel.width == Width::Full { Width::Half } else { Width::Full };
-            (Some(index), "Resized")
-        }
         "duplicate" => {
             panels.insert(index, panel.clone());
             (Some(index), "Duplicated")
         }
         "remove" => (None, "Removed"),
-        other => return Err(invalid(format_args!("change={other}"), "reload the page").into()),
+        other => {
+            panel.width = Width::parse(other)
+                .ok_or_else(|| invalid(format_args!("change={other}"), "reload the page"))?;
+            (Some(index), "Resized")
+        }
     };
     let notice = format!("{done} the panel {}.", panel.title);
     if let Some(position) = position {

@@ -123,6 +123,13 @@ pub(super) async fn show(
             }
         }
         @if !note.is_empty() { p.panel-note.warning { (note) } }
+        @if let Some(length) = shape.misaligned {
+            p.panel-note.warning {
+                "The clocks change, so not all windows of " (length) " are aligned to midnight. "
+                "Use $interval, or windows of 1d."
+            }
+        }
+        (panel.thresholds.missing_note(&columns))
         @if let Some(supplied) = shape.supplied {
             p.panel-note {
                 "The query fills gaps and has no start, so the time range supplies one. It reads "

@@ -13,7 +13,7 @@ use query::parser::parse_query_in;
 
 use super::definition::{Kind, Panel};
 use super::filter::{self, Filter, Shape};
-use super::range::{DAY_MS, Period};
+use super::range::{DAY_MS, Offsets, Period};
 use super::selection::Selection;
 use super::tables::Table;
 use crate::web::Operator;
@@ -38,27 +38,33 @@ pub(super) async fn prepare(
 ) -> Result<Prepared> {
     let now_ms = cx.now_ns / 1_000_000;
     let range = selection.range.period(now_ms, selection.zone);
-    let interval_of =
-        |period: Period| if panel.kind == Kind::Bar { period.bar_interval() } else { period.interval() };
-    let parsed = filter::parse(&panel.sql, panel.dialect, interval_of(range))?;
+    // The value of `$interval`, and the offsets of the zone, for a query that reads `period`.
+    let windows_of = |period: Period| {
+        let offsets = Offsets::new(selection.zone, period);
+        (
+            offsets.fit(if panel.kind == Kind::Bar { period.bar_interval() } else { period.interval() }),
+            offsets,
+        )
+    };
+    let in_range = windows_of(range);
+    let parsed = filter::parse(&panel.sql, panel.dialect, in_range.0)?;
     let tables = Table::all_of(operator, cx, &parsed).await?;
     let tag = selection.tag.as_deref().zip(selection.value.as_deref());
     let unranged = Filter { tables: &tables, period: None, tag, adds_keys };
-    let build = |rewriter: Filter<'_>, interval: DurationLiteral| -> Result<(Query, Shape)> {
-        let mut query = filter::parse(&panel.sql, panel.dialect, interval)?;
-        if let Some(zone) = selection.time_zone {
-            filter::align_days(&mut query, rewriter.tables, zone);
-        }
-        let shape = rewriter.apply(&mut query);
-        Ok((query, shape))
-    };
+    let build =
+        |rewriter: Filter<'_>, (interval, offsets): (DurationLiteral, Offsets)| -> Result<(Query, Shape)> {
+            let mut query = filter::parse(&panel.sql, panel.dialect, interval)?;
+            let misaligned = filter::align_windows(&mut query, rewriter.tables, offsets);
+            let shape = Shape { misaligned, ..rewriter.apply(&mut query) };
+            Ok((query, shape))
+        };
 
     let period = (!panel.ignore_range).then_some(range);
-    let (mut query, mut shape) = build(Filter { period, ..unranged }, interval_of(range))?;
+    let (mut query, mut shape) = build(Filter { period, ..unranged }, in_range)?;
     if !shape.range.limited.is_empty() {
         // Filling would invent values for the rest of the day, month or year.
         if let Some(elapsed) = selection.range.elapsed(now_ms, selection.zone).filter(|_| shape.has_fill) {
-            (query, shape) = build(Filter { period: Some(elapsed), ..unranged }, interval_of(range))?;
+            (query, shape) = build(Filter { period: Some(elapsed), ..unranged }, in_range)?;
             shape.ends_now = true;
         }
         let views =
@@ -68,7 +74,7 @@ pub(super) async fn prepare(
         return Ok(Prepared { query, shape, tables, period });
     }
 
-    let (_, unranged_shape) = build(unranged, interval_of(range))?;
+    let (_, unranged_shape) = build(unranged, in_range)?;
     let mut times_ms = Vec::new();
     for time in &unranged_shape.own.times {
         times_ms.push(evaluate(operator, cx, time.clone()).await);
@@ -84,11 +90,15 @@ pub(super) async fn prepare(
     };
     let own_period = supplied.or_else(|| own.period(&times_ms, timed_selects, now_ms));
     let mut spanned = own_period;
+    // Without bounds, it may read rows of any season.
+    let all_year =
+        Offsets::new(selection.zone, Period { first_ms: now_ms - 366 * DAY_MS, end_ms: now_ms + 1 });
     if spanned.is_none() && filter::has_interval(&panel.sql, panel.dialect) {
-        let (daily, _) = build(Filter { adds_keys: true, ..unranged }, DAY)?;
+        let (daily, _) = build(Filter { adds_keys: true, ..unranged }, (DAY, all_year))?;
         spanned = days_with_rows(operator, cx, &panel.sql, daily).await;
     }
-    let (mut query, mut shape) = build(unranged, interval_of(spanned.unwrap_or(range)))?;
+    let (mut query, mut shape) =
+        build(unranged, spanned.map_or((all_year.fit(in_range.0), all_year), windows_of))?;
     shape.supplied = supplied.filter(|supplied| unranged.add_bounds(&mut query, *supplied));
     // It also needs an end, which `ts >= TODAY()` lacks.
     if has_fill && first_ms.is_some() && end_ms.is_none() {

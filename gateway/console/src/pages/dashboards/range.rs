@@ -6,6 +6,7 @@ use model::{DurationLiteral, Precision, TimeUnit, Zone, format_timestamp, parse_
 use serde::{Deserialize, Serialize};
 
 const SECOND_MS: i64 = 1_000;
+const HOUR_MS: i64 = 3_600 * SECOND_MS;
 pub(super) const DAY_MS: i64 = 86_400 * SECOND_MS;
 /// The years 1900 to 2200, which every precision can hold.
 const TIMES_MS: std::ops::RangeInclusive<i64> = -2_208_988_800_000..=7_258_118_400_000;
@@ -29,6 +30,23 @@ fn parse_duration(text: &str, ms_max: i64) -> Option<DurationLiteral> {
 
 fn milliseconds(duration: DurationLiteral) -> i64 {
     duration.ticks(Precision::Ms).unwrap_or_default()
+}
+
+/// `6 hours`, or `day`.
+pub(super) fn in_words(DurationLiteral { count, unit }: DurationLiteral) -> String {
+    let unit = match unit {
+        TimeUnit::Year => "year",
+        TimeUnit::Month => "month",
+        TimeUnit::Week => "week",
+        TimeUnit::Day => "day",
+        TimeUnit::Hour => "hour",
+        TimeUnit::Minute => "minute",
+        TimeUnit::Second => "second",
+        TimeUnit::Millisecond => "millisecond",
+        TimeUnit::Microsecond => "microsecond",
+        TimeUnit::Nanosecond => "nanosecond",
+    };
+    if count == 1 { unit.to_owned() } else { format!("{count} {unit}s") }
 }
 
 /// Unix milliseconds from `first_ms`, and before `end_ms`.
@@ -100,17 +118,59 @@ impl Period {
     }
 }
 
+/// The offsets from UTC that a zone has during a period.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Offsets {
+    pub zone: Zone,
+    /// The offset at the end of the period.
+    pub last_ms: i64,
+    /// The greatest common divisor of the clock changes, or 0 if there is none.
+    change_ms: i64,
+}
+
+impl Offsets {
+    pub fn new(zone: Zone, period: Period) -> Self {
+        let at = |ms: i64| i64::from(zone.offset_at(ms.div_euclid(SECOND_MS))) * SECOND_MS;
+        let (last_ms, mut change_ms) = (at(period.end_ms - 1), 0);
+        // Clock changes are more than a week apart.
+        for week in 0..=(period.end_ms - 1 - period.first_ms) / (7 * DAY_MS) {
+            let mut other_ms = (at(period.first_ms + week * 7 * DAY_MS) - last_ms).abs();
+            while other_ms != 0 {
+                (change_ms, other_ms) = (other_ms, change_ms % other_ms);
+            }
+        }
+        Self { zone, last_ms, change_ms }
+    }
+
+    /// Whether windows of this fixed length that begin at one midnight also do so beyond each clock change.
+    pub const fn keep_aligned(self, length_ms: i64) -> bool {
+        self.change_ms % length_ms == 0
+    }
+
+    /// `interval`, or the nearest length whose windows begin at every midnight.
+    pub fn fit(self, interval: DurationLiteral) -> DurationLiteral {
+        let length_ms = milliseconds(interval);
+        if !(1..DAY_MS).contains(&length_ms) || self.keep_aligned(length_ms) {
+            return interval;
+        }
+        let shorter = [duration(1, TimeUnit::Hour), duration(30, TimeUnit::Minute)];
+        let shorter = shorter.into_iter().find(|shorter| self.keep_aligned(milliseconds(*shorter)));
+        shorter.filter(|_| length_ms < 6 * HOUR_MS).unwrap_or(duration(1, TimeUnit::Day))
+    }
+}
+
 /// A whole day, month or year of the dashboard's zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Calendar {
     Today,
     Yesterday,
     ThisMonth,
+    LastMonth,
     ThisYear,
 }
 
 impl Calendar {
-    const ALL: [Self; 4] = [Self::Today, Self::Yesterday, Self::ThisMonth, Self::ThisYear];
+    const ALL: [Self; 5] = [Self::Today, Self::Yesterday, Self::ThisMonth, Self::LastMonth, Self::ThisYear];
 
     /// Its name in links and JSON, and its label.
     const fn names(self) -> (&'static str, &'static str) {
@@ -118,18 +178,18 @@ impl Calendar {
             Self::Today => ("today", "Today"),
             Self::Yesterday => ("yesterday", "Yesterday"),
             Self::ThisMonth => ("this_month", "This month"),
+            Self::LastMonth => ("last_month", "Last month"),
             Self::ThisYear => ("this_year", "This year"),
         }
     }
 
     /// `None` outside [`TIMES_MS`].
     fn period(self, now_ms: i64, zone: Zone) -> Option<Period> {
-        // The end of the first date, the most days that it has, and the days by which it lies back.
-        let (suffix, days_max, days_back) = match self {
-            Self::Today => ("", 1, 0),
-            Self::Yesterday => ("", 1, 1),
-            Self::ThisMonth => ("-01", 31, 0),
-            Self::ThisYear => ("-01-01", 366, 0),
+        // The end of the first date, and the most days that it has.
+        let (suffix, days_max) = match self {
+            Self::Today | Self::Yesterday => ("", 1),
+            Self::ThisMonth | Self::LastMonth => ("-01", 31),
+            Self::ThisYear => ("-01-01", 366),
         };
         // Dates are counted on the wall clock, where each day has 24 hours.
         let first_date = |wall_ms: i64| {
@@ -137,8 +197,12 @@ impl Calendar {
             Some(format!("{}{suffix}", text.get(.."2026-01-01".len() - suffix.len())?))
         };
         let offset_ms = i64::from(zone.offset_at(now_ms.div_euclid(SECOND_MS))) * SECOND_MS;
-        let first = first_date(now_ms + offset_ms - days_back * DAY_MS)?;
-        let next = first_date(parse_timestamp(&first, Precision::Ms, Zone::UTC)? + days_max * DAY_MS)?;
+        let wall_ms = |date: &str| parse_timestamp(date, Precision::Ms, Zone::UTC);
+        let mut first = first_date(now_ms + offset_ms)?;
+        if matches!(self, Self::Yesterday | Self::LastMonth) {
+            first = first_date(wall_ms(&first)? - DAY_MS)?;
+        }
+        let next = first_date(wall_ms(&first)? + days_max * DAY_MS)?;
         Period::parse(&first, &next, zone)
     }
 }
@@ -153,7 +217,7 @@ pub(super) enum Range {
 }
 
 impl Range {
-    pub const EXPECTED: &str = "a duration from 1s to 3660d, such as 6h, or today, yesterday, this_month, this_year, or START/END in RFC 3339";
+    pub const EXPECTED: &str = "a duration from 1s to 3660d, such as 6h, or today, yesterday, this_month, last_month, this_year, or START/END in RFC 3339";
 
     pub fn parse(text: &str) -> Option<Self> {
         if let Some(calendar) = Calendar::ALL.into_iter().find(|calendar| calendar.names().0 == text) {
@@ -193,16 +257,7 @@ impl Range {
 
     pub fn label(self, zone: Zone) -> String {
         match self {
-            Self::Last(DurationLiteral { count, unit }) => {
-                let unit = match unit {
-                    TimeUnit::Week => "week",
-                    TimeUnit::Day => "day",
-                    TimeUnit::Hour => "hour",
-                    TimeUnit::Minute => "minute",
-                    _ => "second",
-                };
-                if count == 1 { format!("Last {unit}") } else { format!("Last {count} {unit}s") }
-            }
+            Self::Last(length) => format!("Last {}", in_words(length)),
             Self::Calendar(calendar) => calendar.names().1.to_owned(),
             Self::Between(period) => {
                 let [first, end] =
@@ -379,6 +434,9 @@ mod tests {
             ("Europe/Madrid", "2026-12-31T23:00Z", "this_year", "2026-12-31T23:00Z", "2027-12-31T23:00Z"),
             ("-03:30", "2028-03-01T03:00Z", "this_month", "2028-02-01T03:30Z", "2028-03-01T03:30Z"),
             ("UTC", "2028-12-31T12:00Z", "this_year", "2028-01-01", "2029-01-01"),
+            ("Europe/Madrid", "2026-03-31T22:00Z", "last_month", "2026-02-28T23:00Z", "2026-03-31T22:00Z"),
+            ("Asia/Kolkata", "2027-01-31T12:00Z", "last_month", "2026-11-30T18:30Z", "2026-12-31T18:30Z"),
+            ("UTC", "2028-03-31T12:00Z", "last_month", "2028-02-01", "2028-03-01"),
             // This day has no midnight.
             ("America/Santiago", "2024-09-08T12:00Z", "today", "2024-09-08T04:00Z", "2024-09-09T03:00Z"),
         ] {
@@ -407,5 +465,22 @@ mod tests {
         assert_eq!(["1s", "1h", "24h", "30d", "3660d"].map(interval), ["1s", "10s", "5m", "2h", "30d"]);
         let of_bars = |text| Range::parse(text).unwrap().period(0, Zone::UTC).bar_interval().to_string();
         assert_eq!(["24h", "28d", "31d", "366d"].map(of_bars), ["30m", "1d", "1d", "7d"]);
+    }
+
+    #[test]
+    fn across_a_clock_change_the_interval_divides_the_change_or_is_a_day() {
+        for (zone, range, expected) in [
+            ("Europe/Copenhagen", "2026-01-01/2026-03-29", ["5m", "1h", "2h", "3h", "6h", "12h", "7d"]),
+            ("Asia/Kolkata", "2026-01-01/2027-01-01", ["5m", "1h", "2h", "3h", "6h", "12h", "7d"]),
+            ("Europe/Copenhagen", "2026-03-28/2026-03-30", ["5m", "1h", "1h", "1h", "1d", "1d", "7d"]),
+            ("Europe/Copenhagen", "2026-01-01/2027-01-01", ["5m", "1h", "1h", "1h", "1d", "1d", "7d"]),
+            ("Australia/Lord_Howe", "2026-04-01/2026-04-09", ["5m", "30m", "30m", "30m", "1d", "1d", "7d"]),
+        ] {
+            let offsets =
+                Offsets::new(Zone::parse(zone).unwrap(), Range::parse(range).unwrap().period(0, Zone::UTC));
+            let fitted = ["5m", "1h", "2h", "3h", "6h", "12h", "7d"]
+                .map(|text| offsets.fit(DurationLiteral::parse(text).unwrap()).to_string());
+            assert_eq!(fitted, expected, "{zone} {range}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use model::{Code, Error, Result};
+use query::plan::OutputColumn;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 
@@ -16,6 +17,9 @@ pub(super) struct Thresholds {
     pub base: Colour,
     /// In ascending order.
     pub steps: Vec<Step>,
+    /// The names of the result columns that get colours, in any case. Without any, all do.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -97,6 +101,25 @@ impl Thresholds {
         Ok(())
     }
 
+    pub fn apply_to(&self, column: &str) -> bool {
+        self.columns.is_empty() || self.columns.iter().any(|chosen| chosen.eq_ignore_ascii_case(column))
+    }
+
+    /// Names the chosen columns that a result lacks, because their values would look unremarkable.
+    pub fn missing_note(&self, result: &[OutputColumn]) -> Markup {
+        let is_missing =
+            |chosen: &&str| !result.iter().any(|column| column.name.eq_ignore_ascii_case(chosen));
+        let missing = Vec::from_iter(self.columns.iter().map(String::as_str).filter(is_missing));
+        html! {
+            @if !missing.is_empty() {
+                p.panel-note.warning {
+                    "The thresholds are for " (missing.join(", ")) ", but the query returns "
+                    (Vec::from_iter(result.iter().map(|column| column.name.as_str())).join(", ")) "."
+                }
+            }
+        }
+    }
+
     pub fn signal(&self, value: f64) -> Option<Signal> {
         let step = self.steps.iter().rfind(|step| value >= step.value());
         step.map_or(self.base, |step| step.colour).signal().filter(|_| !value.is_nan())
@@ -128,7 +151,10 @@ impl Thresholds {
         }));
         html! {
             @if !entries.is_empty() {
-                p.panel-note.threshold-key { @for (signal, text) in &entries { span { (signal) (text) } " " } }
+                p.panel-note.threshold-key {
+                    @if !self.columns.is_empty() { span { (self.columns.join(", ")) ":" } " " }
+                    @for (signal, text) in &entries { span { (signal) (text) } " " }
+                }
             }
         }
     }

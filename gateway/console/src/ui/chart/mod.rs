@@ -24,7 +24,7 @@ pub(crate) use self::guides::{Guide, Signal};
 use self::plot::{Plot, Trace};
 pub(crate) use self::readings::Readings;
 use self::time_axis::TimeAxis;
-pub(crate) use self::value_axis::number;
+pub(crate) use self::value_axis::{fixed, number};
 
 /// The usual [`Chart::series_max`].
 pub(crate) const SERIES_MAX: usize = 12;
@@ -87,6 +87,8 @@ pub(crate) struct Chart<'a> {
     /// The first and last tick of the time axis, inclusive. Without it, the axis spans the data.
     pub range: Option<(i64, i64)>,
     pub unit: Unit,
+    /// The digits after the point of a plain value in the tooltip. Without it, the value has all its digits.
+    pub decimals: Option<u8>,
     /// Whether the value axis includes zero.
     pub from_zero: bool,
     pub size: Size,
@@ -107,6 +109,7 @@ impl<'a> Chart<'a> {
             zone,
             range: None,
             unit: Unit::Plain,
+            decimals: None,
             from_zero: true,
             size: Size::Half,
             guides: &[],

@@ -1,7 +1,7 @@
 //! The points that a chart shows, and their places on its axes.
 
 use super::time_axis::TimeAxis;
-use super::value_axis::ValueAxis;
+use super::value_axis::{ValueAxis, fixed};
 use super::{Chart, Downsampler};
 
 /// A chart's data, cut to its time range and downsampled.
@@ -9,6 +9,7 @@ pub(super) struct Plot<'a> {
     pub time: TimeAxis,
     pub value: ValueAxis,
     pub traces: Vec<Trace<'a>>,
+    pub decimals: Option<u8>,
 }
 
 /// What is shown of one series.
@@ -51,7 +52,16 @@ impl<'a> Plot<'a> {
             precision: chart.precision,
             zone: chart.zone,
         };
-        Self { time, value: ValueAxis::new(&values, chart.unit, chart.from_zero, chart.size), traces }
+        Self {
+            time,
+            value: ValueAxis::new(&values, chart.unit, chart.from_zero, chart.size),
+            traces,
+            decimals: chart.decimals,
+        }
+    }
+
+    fn text(&self, value: f64) -> String {
+        self.decimals.map_or_else(|| self.value.exact(value), |decimals| fixed(value, decimals))
     }
 
     /// The stretches between gaps, as fractions of the width from the left and of the height from the bottom.
@@ -80,7 +90,7 @@ impl<'a> Plot<'a> {
     pub fn encode_points(&self, trace: &Trace<'_>, times: &[i64]) -> String {
         let encode = |(ticks, value): (i64, f64)| {
             let index = times.partition_point(|&time| time < ticks);
-            format!("{index}|{:.3}|{}", self.value.position(value), self.value.exact(value))
+            format!("{index}|{:.3}|{}", self.value.position(value), self.text(value))
         };
         trace.values().map(encode).collect::<Vec<_>>().join(";")
     }
@@ -89,7 +99,7 @@ impl<'a> Plot<'a> {
     pub fn describe(&self, label: &str) -> String {
         let latest = |trace: &Trace<'_>| {
             let (_, value) = trace.values().next_back()?;
-            Some(format!("{} {}", trace.name, self.value.exact(value)))
+            Some(format!("{} {}", trace.name, self.text(value)))
         };
         match self.traces.iter().filter_map(latest).collect::<Vec<_>>().join(", ") {
             values if values.is_empty() => format!("{label}: no data"),

@@ -190,3 +190,10 @@ fn sparklines_share_a_scale() {
     assert!(lines[1].0.contains(r#"cy="0.00%""#));
     assert!(sparklines([peak(10.0)])[0].0.contains(r#"cy="90.00%""#));
 }
+
+#[test]
+fn fixed_decimals_round_a_half_up_and_have_no_negative_zero() {
+    let texts = [(1.005, 2), (-2.5, 0), (-0.004, 2), (1_234.5, 3), (1e300, 2)]
+        .map(|(value, decimals)| fixed(value, decimals));
+    assert_eq!(texts, ["1.01", "-3", "0.00", "1,234.500", "1e300"]);
+}

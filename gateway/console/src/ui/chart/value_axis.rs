@@ -136,6 +136,18 @@ pub(crate) fn number(value: f64) -> String {
     }
 }
 
+/// A finite number with exactly `decimals` digits after the point. A half is rounded away from zero, as on a bill.
+pub(crate) fn fixed(value: f64, decimals: u8) -> String {
+    if value.abs() >= 1e16 {
+        return number(value);
+    }
+    // Shifting the text keeps the half of 1.005, which a multiplication would lose.
+    let shifted = |value: f64, by: i16| format!("{value}e{by}").parse().unwrap_or(value);
+    // Adding zero removes the sign of -0.
+    let rounded = shifted(shifted(as_written(value), decimals.into()).round(), -i16::from(decimals)) + 0.0;
+    group(&format!("{rounded:.*}", usize::from(decimals)))
+}
+
 /// Puts commas between the thousands of a decimal number.
 fn group(number: &str) -> String {
     let whole = number.find('.').unwrap_or(number.len());

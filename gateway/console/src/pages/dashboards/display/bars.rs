@@ -8,7 +8,9 @@ use maud::{Markup, html};
 use model::{Code, Error, Result, Value};
 
 use super::{Display, Roles, Setting, VALUES_MAX, clipped, milliseconds, numeric, rounded};
-use crate::ui::chart::{Bar, Bars, Census, SERIES_MAX};
+use crate::pages::dashboards::definition::Panel;
+use crate::pages::dashboards::range::in_words;
+use crate::ui::chart::{Bar, Bars, Census, Guide, SERIES_MAX};
 use crate::ui::format;
 
 /// Of all series together.
@@ -33,13 +35,23 @@ pub(super) fn start<'a>(setting: Setting<'a>) -> Result<Box<dyn Display + 'a>> {
 
 /// The bar of a cell, if that has a finite number.
 fn bar(setting: Setting<'_>, arrays: &[ArrayRef], column: usize, row: usize) -> Option<Bar> {
-    let value = numeric(&value_at(arrays.get(column)?, row), setting.columns.get(column)?)?;
-    let signal = setting.panel.thresholds.signal(value);
-    value.is_finite().then_some(Bar { value, signal })
+    let cell = value_at(arrays.get(column)?, row);
+    let value = numeric(&cell, setting.columns.get(column)?)?;
+    value.is_finite().then(|| Bar { value, signal: setting.signal(&cell, column) })
 }
 
-fn shortened(bar: Bar) -> Bar {
-    Bar { value: rounded(bar.value, DECIMALS), ..bar }
+/// The chart itself rounds to the decimals that a panel has chosen.
+fn shortened(bar: Bar, panel: &Panel) -> Bar {
+    if panel.decimals.is_some() { bar } else { Bar { value: rounded(bar.value, DECIMALS), ..bar } }
+}
+
+fn chart<'a, Key>(
+    panel: &'a Panel,
+    series: &'a [String],
+    groups: &'a [(Key, Vec<Option<Bar>>)],
+    guides: &'a [Guide],
+) -> Bars<'a, Key> {
+    Bars { label: &panel.title, series, groups, guides, is_stacked: panel.stacked, decimals: panel.decimals }
 }
 
 fn warning(text: &str) -> Markup {
@@ -104,15 +116,20 @@ impl Display for Windows<'_> {
     }
 
     fn finish(self: Box<Self>) -> Option<Markup> {
-        let Setting { panel, zone, .. } = self.setting;
+        let Setting { panel, shape, zone, .. } = self.setting;
         let windows_max = BARS_MAX.checked_div(self.series.len())?;
         let times = BTreeSet::from_iter(self.series.values().flat_map(|bars| bars.keys().copied()));
         let groups = Vec::from_iter(times.iter().skip(times.len().saturating_sub(windows_max)).map(|ms| {
-            (*ms, Vec::from_iter(self.series.values().map(|bars| bars.get(ms).copied().map(shortened))))
+            (
+                *ms,
+                Vec::from_iter(
+                    self.series.values().map(|bars| bars.get(ms).map(|bar| shortened(*bar, panel))),
+                ),
+            )
         }));
         let series = self.roles.shown(&Vec::from_iter(self.series.keys().map(String::as_str)));
         let guides = panel.thresholds.guides();
-        let chart = Bars { label: &panel.title, series: &series, groups: &groups, guides: &guides };
+        let chart = chart(panel, &series, &groups, &guides);
         let notes = [
             (
                 times.len() > windows_max,
@@ -132,6 +149,9 @@ impl Display for Windows<'_> {
             .partial_note("A bar that starts before the range", groups.first().map(|(ms, _)| *ms));
         Some(html! {
             (chart.over_time(zone))
+            @if let Some(length) = shape.window {
+                p.panel-note.bar-period { "Each bar covers " @if length.count == 1 { "one " } (in_words(length)) "." }
+            }
             (partial)
             @if let Some(note) = self.census.note(series.len(), 1) {
                 p.panel-note.warning { (note) " Choose a tag value, or group by a tag." }
@@ -185,13 +205,15 @@ impl Display for Categories<'_> {
         let Setting { panel, columns, .. } = self.setting;
         let labels =
             self.roles.shown(&Vec::from_iter(self.groups.values().map(|group| group.label.as_str())));
-        let bars =
-            self.groups.values().map(|group| Vec::from_iter(group.bars.iter().map(|bar| bar.map(shortened))));
+        let bars = self
+            .groups
+            .values()
+            .map(|group| Vec::from_iter(group.bars.iter().map(|bar| bar.map(|bar| shortened(bar, panel)))));
         let groups = Vec::from_iter(labels.into_iter().zip(bars));
         let values = self.roles.values.iter().filter_map(|index| columns.get(*index));
         let series = Vec::from_iter(values.map(|column| clipped(column.name.clone())));
         let guides = panel.thresholds.guides();
-        let chart = Bars { label: &panel.title, series: &series, groups: &groups, guides: &guides };
+        let chart = chart(panel, &series, &groups, &guides);
         let notes = [
             (
                 self.count > CATEGORIES_MAX,

@@ -39,9 +39,10 @@ impl Display for Grid<'_> {
                 @for (index, (array, column)) in arrays.iter().zip(columns).enumerate() {
                     @let value = value_at(array, row);
                     @let signal = setting.signal(&value, index).filter(|_| values.contains(&index));
+                    @let text = setting.with_decimals(&value, index).filter(|_| values.contains(&index));
                     td.number[column.data_type.is_numeric()].muted[value.is_null()] data-signal=[Signal::attribute(signal)] {
                         @if let Some(signal) = signal { (signal) }
-                        (value_text(&value, column, zone, DECIMALS))
+                        (text.unwrap_or_else(|| value_text(&value, column, zone, DECIMALS)))
                     }
                 }
             } }

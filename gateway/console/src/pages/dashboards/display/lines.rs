@@ -101,7 +101,7 @@ impl Display for Lines<'_> {
         let series =
             Vec::from_iter(lines.into_values().zip(names).map(|(Line { readings, is_float }, name)| {
                 let mut points = readings.finish();
-                if !is_float {
+                if !is_float && panel.decimals.is_none() {
                     points.iter_mut().for_each(|(_, value)| *value = rounded(*value, DECIMALS));
                 }
                 Series { name, points }
@@ -121,6 +121,7 @@ impl Display for Lines<'_> {
         let guides = panel.thresholds.guides();
         let chart = Chart {
             guides: &guides,
+            decimals: panel.decimals,
             range,
             from_zero: false,
             size: if panel.width == Width::Full { Size::Wide } else { Size::Half },

@@ -19,7 +19,7 @@ use super::definition::{Kind, Panel};
 use super::filter::Shape;
 use super::range::Period;
 use super::tables::GROUP_TAG;
-use crate::ui::chart::{Signal, number};
+use crate::ui::chart::{Signal, fixed, number};
 use crate::ui::format;
 
 /// A chart or tiles read at most this many values of a result.
@@ -43,7 +43,16 @@ pub(super) struct Setting<'a> {
 impl Setting<'_> {
     /// The colour that the panel's thresholds give to a cell.
     fn signal(self, value: &Value, column: usize) -> Option<Signal> {
-        self.panel.thresholds.signal(numeric(value, self.columns.get(column)?)?)
+        let (thresholds, column) = (&self.panel.thresholds, self.columns.get(column)?);
+        thresholds.signal(numeric(value, column)?).filter(|_| thresholds.apply_to(&column.name))
+    }
+
+    /// A fraction with the panel's decimals, if it has chosen any.
+    fn with_decimals(self, value: &Value, column: usize) -> Option<String> {
+        let is_fraction = matches!(value, Value::Float(_) | Value::Double(_) | Value::Text(_));
+        let value =
+            numeric(value, self.columns.get(column)?).filter(|value| is_fraction && value.is_finite())?;
+        Some(fixed(value, self.panel.decimals?))
     }
 
     /// A note on `subject`, if its window starts at `start_ms` and the query reads only later rows.

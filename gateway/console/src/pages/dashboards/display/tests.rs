@@ -14,18 +14,17 @@ fn show(
     shape: &Shape,
     rows: &[(i64, String, Option<f64>)],
 ) -> Option<String> {
-    show_with("{}", kind, positions, shape, rows)
+    show_with(r#""thresholds": {}"#, kind, positions, shape, rows)
 }
 
 fn show_with(
-    thresholds: &str,
+    members: &str,
     kind: Kind,
     positions: &[usize],
     shape: &Shape,
     rows: &[(i64, String, Option<f64>)],
 ) -> Option<String> {
-    let panel =
-        format!(r#"{{"panels": [{{"title": "T", "sql": "", "unit": "<C>", "thresholds": {thresholds}}}]}}"#);
+    let panel = format!(r#"{{"panels": [{{"title": "T", "sql": "", "unit": "<C>", {members}}}]}}"#);
     let panel = &Definition::parse(&panel).unwrap().panels[0];
     let types = [("ts", DataType::Timestamp), ("room", DataType::Varchar(9)), ("t", DataType::Double)];
     let columns = Vec::from_iter(positions.iter().map(|at| OutputColumn {
@@ -173,8 +172,7 @@ fn rows_without_a_time_get_a_bar_each_in_the_order_of_the_query_or_else_by_name(
 
 #[test]
 fn thresholds_colour_and_mark_values_and_draw_guides() {
-    let thresholds =
-        r#"{"base": "red", "steps": [{"from": 20, "colour": "green"}, {"from": 900, "colour": "blue"}]}"#;
+    let thresholds = r#""thresholds": {"base": "red", "steps": [{"from": 20, "colour": "green"}, {"from": 900, "colour": "blue"}]}"#;
     let rows = [(2_000, "a".to_owned(), Some(10.0)), (3_000, "b".to_owned(), Some(30.0))];
     let shown =
         |kind, positions: &[usize]| show_with(thresholds, kind, positions, &Shape::default(), &rows).unwrap();
@@ -201,4 +199,43 @@ fn a_float_and_a_decimal_are_compared_as_they_are_written() {
     let text = Value::Text("1.50".into());
     assert_eq!(numeric(&text, &column(DataType::Decimal { precision: 9, scale: 2 })), Some(1.5));
     assert_eq!(numeric(&text, &column(DataType::Varchar(9))), None);
+}
+
+#[test]
+fn thresholds_colour_only_the_chosen_columns() {
+    let rows = [(2_000, "a".to_owned(), Some(10.0))];
+    for kind in [Kind::Value, Kind::Table, Kind::Bar] {
+        for (column, is_coloured) in [("T", true), ("other", false)] {
+            let members = format!(r#""thresholds": {{"base": "red", "columns": ["{column}"]}}"#);
+            let markup = show_with(&members, kind, &[1, 2], &Shape::default(), &rows).unwrap();
+            assert_eq!(markup.contains('✕'), is_coloured, "{markup}");
+        }
+    }
+}
+
+#[test]
+fn every_type_of_panel_shows_the_chosen_decimals() {
+    for (decimals, value, text) in [(1, 1_216.615_684, "1,216.6"), (6, 7.123_45, "7.123450"), (0, 42.5, "43")]
+    {
+        let (members, rows) = (format!(r#""decimals": {decimals}"#), [(2_000, "a".to_owned(), Some(value))]);
+        for (kind, positions, expected) in [
+            (Kind::Value, [1, 2], format!(">{text} <")),
+            (Kind::Table, [1, 2], format!(">{text}<")),
+            (Kind::Bar, [1, 2], format!(">{text}<")),
+            (Kind::Bar, [0, 2], format!("|{text}\"")),
+            (Kind::Chart, [0, 2], format!("|{text}\"")),
+        ] {
+            let markup = show_with(&members, kind, &positions, &Shape::default(), &rows).unwrap();
+            assert!(markup.contains(&expected), "{expected} in {markup}");
+        }
+    }
+}
+
+#[test]
+fn bars_say_what_period_they_cover() {
+    for (length, words) in [("1n", "one month"), ("6h", "6 hours")] {
+        let shape = Shape { window: model::DurationLiteral::parse(length), ..Shape::default() };
+        let chart = show(Kind::Bar, &[0, 2], &shape, &[(2_000, String::new(), Some(1.0))]).unwrap();
+        assert!(chart.contains(&format!("Each bar covers {words}.")), "{chart}");
+    }
 }

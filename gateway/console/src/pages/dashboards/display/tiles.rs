@@ -115,9 +115,10 @@ impl Display for Tiles<'_> {
                 format!("{}{}", if value < 0 { "-" } else { "" }, format::count(value.unsigned_abs()))
             }
             Value::UInt(value) => format::count(value),
-            _ => columns
-                .get(tile.column)
-                .map(|of| value_text(&tile.value, of, zone, DECIMALS))
+            _ => self
+                .setting
+                .with_decimals(&tile.value, tile.column)
+                .or_else(|| Some(value_text(&tile.value, columns.get(tile.column)?, zone, DECIMALS)))
                 .unwrap_or_default(),
         };
         let time = self.roles.time.and_then(|time| columns.get(time));

@@ -6,21 +6,21 @@
 //!
 //! The range replaces sliding bounds. A query with a calendar bound does not get the range.
 
-mod buckets;
 mod conditions;
 mod dialect;
 mod standard;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod windows;
 
 use model::{Code, DurationLiteral, Error, Result, SqlDialect, TimeUnit};
 use query::ast::{Query, Statement};
 use query::lexer::Lexer;
 use query::parser::{ParseOptions, StandardLexer, is_insert, parse_with, split_statements_in};
 
-pub(super) use self::buckets::align_days;
 use self::conditions::Conditions;
+pub(super) use self::windows::align_windows;
 use super::range::Period;
 use super::tables::{Column, TBNAME, Table};
 
@@ -74,6 +74,10 @@ pub(super) struct Shape {
     pub has_fill: bool,
     /// Whether it puts rows into windows or buckets of time.
     pub has_windows: bool,
+    /// The length of those that the outermost SELECT returns.
+    pub window: Option<DurationLiteral>,
+    /// The length of a window that a clock change moves away from midnight. The filter does not decide that.
+    pub misaligned: Option<DurationLiteral>,
 }
 
 /// Where the range or the tag applies.
@@ -182,7 +186,8 @@ impl Filter<'_> {
     fn rewrite(self, query: &mut Query, keeps_bounds: bool) -> Shape {
         let tags = self.tables.iter().flat_map(Table::tags);
         let keys = tags.map(|tag| tag.name.clone()).collect();
-        let mut shape = Shape { keys, keeps_bounds, ..Shape::default() };
+        let mut shape =
+            Shape { keys, keeps_bounds, window: windows::window_length(query), ..Shape::default() };
         match query.standard().cloned() {
             Some(mut tree) => {
                 standard::apply(self, &mut tree, &mut shape);

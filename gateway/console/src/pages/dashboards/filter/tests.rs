@@ -1,8 +1,9 @@
 use model::SqlDialect::{Standard, Tdengine};
+use model::Zone;
 use query::ast::ObjectName;
 
 use super::*;
-use crate::pages::dashboards::range::TimeZone;
+use crate::pages::dashboards::range::{Offsets, Range};
 use crate::pages::dashboards::tables::{Column, Type};
 
 const PERIOD: Period = Period { first_ms: 0, end_ms: 3_600_000 };
@@ -356,16 +357,80 @@ fn constant_bounds_give_the_period_of_a_query() {
     }
 }
 
+fn offsets(zone: &str, range: &str) -> Offsets {
+    Offsets::new(Zone::parse(zone).unwrap(), Range::parse(range).unwrap().period(0, Zone::UTC))
+}
+
+const WINTER: &str = "2026-01-01/2026-02-01";
+const SPRING: &str = "2026-03-15/2026-04-15";
+
 #[test]
-fn buckets_of_days_start_in_the_zone_of_the_dashboard() {
-    let sql =
-        "SELECT time_bucket('1 day', ts), time_bucket('1 second', ts), time_bucket('1d', ts, 'UTC') FROM s";
-    let mut query = parse(sql, Standard, PERIOD.interval()).unwrap();
-    align_days(&mut query, &tables(), TimeZone::parse("Europe/Madrid").unwrap());
-    assert_eq!(
-        query.standard().unwrap().query.to_string(),
-        sql.replace("day', ts", "day', ts, 'Europe/Madrid'")
-    );
+fn buckets_get_the_zone_unless_they_begin_at_its_midnight() {
+    for (zone, range, arguments, gets_zone) in [
+        ("Europe/Madrid", WINTER, "'1 day', ts", true),
+        ("Europe/Madrid", WINTER, "INTERVAL '6' HOUR, ts", true),
+        ("Europe/Madrid", WINTER, "'1 hour 30 min', ts", true),
+        ("Europe/Madrid", SPRING, "'2h', ts", true),
+        ("Europe/Madrid", SPRING, "'1 hour', ts", false),
+        ("Europe/Madrid", WINTER, "'1 month', ts", false),
+        ("Europe/Madrid", WINTER, "'1d', ts, 'UTC'", false),
+        ("Asia/Kolkata", WINTER, "'1 hour', ts", true),
+        ("Asia/Kolkata", WINTER, "'30 min', ts", false),
+        ("UTC", WINTER, "'1 day', ts", false),
+    ] {
+        let mut query =
+            parse(&format!("SELECT time_bucket({arguments}) FROM s"), Standard, PERIOD.interval()).unwrap();
+        assert_eq!(align_windows(&mut query, &tables(), offsets(zone, range)), None);
+        let added = if gets_zone { format!(", '{zone}'") } else { String::new() };
+        assert_eq!(
+            query.standard().unwrap().query.to_string(),
+            format!("SELECT time_bucket({arguments}{added}) FROM s")
+        );
+    }
+}
+
+#[test]
+fn windows_get_the_offset_of_midnight() {
+    for (zone, range, window, expected, is_misaligned) in [
+        ("Europe/Madrid", WINTER, "(6h)", "(6h, 18000000a)", false),
+        ("Europe/Madrid", WINTER, "(48h)", "(48h, 82800000a)", false),
+        ("Europe/Madrid", WINTER, "(6h) SLIDING(2h)", "(6h, 3600000a) SLIDING(2h)", false),
+        ("Europe/Madrid", SPRING, "(6h)", "(6h, 14400000a)", true),
+        ("Europe/Madrid", SPRING, "(1h)", "(1h)", false),
+        ("Europe/Madrid", SPRING, "(1d)", "(1d)", false),
+        ("Europe/Madrid", SPRING, "(6h, 1h)", "(6h, 1h)", false),
+        ("Europe/Madrid", SPRING, "(7h)", "(7h)", false),
+        ("Asia/Kolkata", SPRING, "(1h)", "(1h, 1800000a)", false),
+        ("America/New_York", WINTER, "(12h)", "(12h, 18000000a)", false),
+    ] {
+        let parsed = |window| {
+            let sql = format!("SELECT * FROM (SELECT _wstart, SUM(t) FROM s INTERVAL{window})");
+            parse(&sql, Tdengine, PERIOD.interval()).unwrap()
+        };
+        let mut query = parsed(window);
+        let misaligned = align_windows(&mut query, &tables(), offsets(zone, range));
+        assert_eq!((query, misaligned.is_some()), (parsed(expected), is_misaligned), "{zone} {window}");
+    }
+}
+
+#[test]
+fn the_length_of_the_outermost_windows_is_known() {
+    for (dialect, sql, expected) in [
+        (
+            Tdengine,
+            "SELECT SUM(t) FROM (SELECT _wstart, SUM(t) t FROM s INTERVAL(1h)) INTERVAL(1n)",
+            Some("1n"),
+        ),
+        (Tdengine, "SELECT SUM(t) FROM s INTERVAL($interval)", Some("10s")),
+        (Tdengine, "SELECT SUM(t) FROM s SESSION(ts, 1h)", None),
+        (Standard, "SELECT time_bucket($interval, ts), sum(t) FROM s GROUP BY 1", Some("10s")),
+        (Standard, "SELECT sum(t), date_trunc('month', ts) AS m FROM s GROUP BY 2", Some("1n")),
+        (Standard, "SELECT time_bucket('15 minutes'::interval, ts, 'UTC') FROM s", Some("15m")),
+        (Standard, "SELECT time_bucket('1.5 hours', ts) FROM s", None),
+    ] {
+        let window = filtered(sql, dialect, None).1.window;
+        assert_eq!(window, expected.and_then(DurationLiteral::parse), "{sql}");
+    }
 }
 
 #[test]
@@ -387,7 +452,7 @@ fn buckets_of_days_get_the_zone_for_times_that_are_renamed_or_computed() {
             ),
         ] {
             let mut query = parse(&sql, Standard, PERIOD.interval()).unwrap();
-            align_days(&mut query, &tables(), TimeZone::parse("Europe/Madrid").unwrap());
+            align_windows(&mut query, &tables(), offsets("Europe/Madrid", WINTER));
             let text = query.standard().unwrap().query.to_string();
             assert_eq!(text.contains("Europe/Madrid"), is_aligned, "{text}");
         }
