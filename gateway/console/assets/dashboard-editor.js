@@ -120,9 +120,11 @@ export function editPanel(form) {
     if (target === sql || !sql.required) builderRequest.abort();
     const title = find("[name=title]", HTMLInputElement, form);
     if (name === "type" && !sql.required && title.value === written.title) title.value = "";
+    // Consumption suits every type, and has no query until its limit is given.
+    const isConsumption = form.querySelector("#builder-function [value=CONSUMPTION]:checked") !== null;
     if (choice) void build(form, { table: ["column", "function", "split"], column: ["function"] }[choice] ?? []);
-    else if (name === "type" && sql.required && written.sql && sql.value === written.sql)
-      void build(form, ["function"]);
+    else if (name === "type" && sql.required && (written.sql || isConsumption) && sql.value === written.sql)
+      void build(form, isConsumption ? [] : ["function"]);
     else if (name === "id") find("#new-name", HTMLElement).hidden = new FormData(form).get("id") !== "";
     else if (name !== "title" && name !== "new_name") {
       clearTimeout(typing);

@@ -25,7 +25,7 @@ FILLED = {
 
 
 def store(sql, name, panels, **fields):
-    definition = json.dumps({"refresh": "off", "panels": panels} | fields)
+    definition = json.dumps({"refresh": "off", "panels": panels} | fields, ensure_ascii=False)
     sql(f"CREATE OR REPLACE DASHBOARD '{name}' AS '{definition}'")
 
 
@@ -121,8 +121,12 @@ def test_the_builder_shows_last_months_consumption(blank_page, sql, last_month, 
     page.locator("#builder-split").select_option("meter")
     expect(page.locator("#preview dt")).to_have_text(sorted(METERS))
     page.locator("#builder-function").select_option("CONSUMPTION")
+    page.get_by_label("Most in an hour").click()
     page.get_by_label("Most in an hour").press_sequentially("12.5", delay=100)
     expect(page.get_by_label("SQL", exact=True)).to_have_value(re.compile(r"CONSUMPTION\(kwh, 12\.5\)"))
+    page.get_by_label("Single value").check()
+    expect(page.locator("#preview .tile-value")).to_have_count(len(METERS))
+    page.get_by_label("Bar chart").check()
     page.locator("#builder-window").select_option(label="Month")
     page.get_by_label("Stack the bars").check()
     page.get_by_label("Decimals").fill("2")
@@ -179,6 +183,9 @@ def test_a_reader_lands_on_her_dashboard_and_sees_a_number(open_console, sql, la
     expect(page.get_by_label("Tag value").locator("option")).to_have_text(["All", *meters])
     expect(value).to_be_in_viewport(ratio=1)
     expect(panel(page, "Cost").locator(".tile-value")).to_be_in_viewport(ratio=1)
+    page.get_by_label("Options of Heat used").click()
+    assert panel(page, "Heat used").locator(".panel-options").bounding_box()["x"] >= 0
+    page.keyboard.press("Escape")
     expect(panel(page, "Meters").locator("td[data-signal]")).to_have_count(len(meters))
     expect(panel(page, "Daily use").locator(".chart-key")).to_have_text(meters)
     look(page, f"consumption-{user}")
