@@ -183,11 +183,10 @@ def test_a_reader_lands_on_her_dashboard_and_sees_a_number(open_console, sql, la
     expect(page.get_by_label("Tag value").locator("option")).to_have_text(["All", *meters])
     expect(value).to_be_in_viewport(ratio=1)
     expect(panel(page, "Cost").locator(".tile-value")).to_be_in_viewport(ratio=1)
-    page.get_by_label("Options of Heat used").click()
-    assert panel(page, "Heat used").locator(".panel-options").bounding_box()["x"] >= 0
-    page.keyboard.press("Escape")
     expect(panel(page, "Meters").locator("td[data-signal]")).to_have_count(len(meters))
     expect(panel(page, "Daily use").locator(".chart-key")).to_have_text(meters)
     look(page, f"consumption-{user}")
+    page.get_by_label("Options of Heat used").click()
+    assert panel(page, "Heat used").locator(".panel-options").bounding_box()["x"] >= 0
     page.get_by_role("navigation", name="Main").get_by_role("link", name="Dashboards").click()
     expect(page.get_by_role("link", name="Accounts")).to_be_visible()
