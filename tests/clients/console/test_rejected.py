@@ -12,6 +12,7 @@ def test_rejected_values_stay_text_and_can_be_filtered(page, http, new_database)
     assert answer.status_code == 400
 
     page.get_by_role("navigation", name="Main").get_by_role("link", name="Devices").click()
+    page.get_by_role("link", name="Registered").click()
     expect(page.get_by_text("The MQTT listener is off")).to_be_visible()
     page.get_by_role("link", name="Rejected values").click()
     page.get_by_label("Column").select_option("db_name")
