@@ -82,7 +82,7 @@ impl Expansion {
 /// The error that does not say which hidden or missing database a view reads.
 pub(crate) fn hidden_source() -> Error {
     Error::of(Code::PermissionDenied)
-        .hint("a view needs READ on the database of every table that it reads: ask its creator or root")
+        .hint("a view needs READ on every table that it reads: ask its creator or root")
 }
 
 /// The error that does not say which hidden or missing table a view reads.
