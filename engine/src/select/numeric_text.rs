@@ -38,7 +38,7 @@ impl NumericText {
 
 impl Engine {
     /// The first text column that a query on one table uses as a number, and whose sample holds numbers. A failure only
-    /// omits the advice. All users share the samples, so one who reads only some tables neither takes nor uses any.
+    /// omits the advice. All users share the samples, so a restricted user neither takes nor uses any.
     pub(super) async fn numeric_text(
         &self,
         session: &Session,
@@ -51,6 +51,7 @@ impl Engine {
         if !schema.columns.iter().any(|column| column.data_type.is_string())
             || is_server_database(&relation.database.name)
             || relation.vnodes.iter().any(|vnode| vnode.is_restricted())
+            || self.read_scope(session, &relation.database.name).ok()?.is_restricted()
         {
             return None;
         }
