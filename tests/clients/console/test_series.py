@@ -43,7 +43,7 @@ def choose(page, label, option):
         page.get_by_label(label, exact=True).select_option(label=option)
 
 
-def test_every_series_is_listed_searched_and_sorted(blank_page, db, look):
+def test_every_series_is_listed_searched_and_sorted(blank_page, sql, db, look):
     page = blank_page
     page.goto("/console/devices")
     expect(names(page)).to_have_text([MARKUP, "m2", "m3", "m10", "tariff"])
@@ -72,6 +72,10 @@ def test_every_series_is_listed_searched_and_sorted(blank_page, db, look):
         ("'%", [MARKUP]),
         ("heat.tar", ["tariff"]),
     ]:
+        search(page, text)
+        expect(names(page)).to_have_text(expected)
+    sql("CREATE TABLE heat.m4 USING heat.meters TAGS ('Øster(bro')")
+    for text, expected in [("øSTER(", ["m4"]), ("ø.", []), ("ss_customer=øster(bro", ["m4"]), ("ss_customer=ø", [])]:
         search(page, text)
         expect(names(page)).to_have_text(expected)
     assert "sort=size" in page.request.get("/console/devices?sort=size").text()

@@ -1,6 +1,6 @@
 //! Finds the first series that match a search, in some order. Each table gives its own first names, and these are merged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use model::cold::ColdSort as _;
@@ -200,10 +200,32 @@ fn word_condition(table: &Table, word: &str) -> String {
     if let Some((name, value)) = word.split_once('=')
         && let Some(tag) = tags().find(|tag| tag.name.eq_ignore_ascii_case(name))
     {
-        return format!("LOWER({}) = LOWER({})", text_of(tag), quote_text(value));
+        return format!(
+            "LOWER({}) IN ({})",
+            text_of(tag),
+            text_list(spellings(value).iter().map(String::as_str))
+        );
     }
     let is_number = word.chars().all(|c| c.is_ascii_digit() || c == '-');
     let texts = tags().filter(|tag| tag.data_type.is_string() || is_number).map(text_of);
-    let contains = |text: String| format!("POSITION(LOWER({}) IN LOWER({text})) > 0", quote_text(word));
-    format!("({})", Vec::from_iter(["tbname".to_owned()].into_iter().chain(texts).map(contains)).join(" OR "))
+    let words = spellings(word);
+    let contains = |text: String| {
+        Vec::from_iter(
+            words.iter().map(|word| format!("POSITION({} IN LOWER({text})) > 0", quote_text(word))),
+        )
+    };
+    format!(
+        "({})",
+        Vec::from_iter(["tbname".to_owned()].into_iter().chain(texts).flat_map(contains)).join(" OR ")
+    )
+}
+
+/// What LOWER, which changes only ASCII letters, makes of `word` as typed, in lower case, in upper case and capitalized.
+fn spellings(word: &str) -> BTreeSet<String> {
+    let lower = word.to_lowercase();
+    let capitalized =
+        lower.chars().take(1).flat_map(char::to_uppercase).chain(lower.chars().skip(1)).collect();
+    BTreeSet::from(
+        [word.to_owned(), word.to_uppercase(), capitalized, lower].map(|it| it.to_ascii_lowercase()),
+    )
 }
