@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::array::ArrayRef;
 use client::value_at;
 use maud::{Markup, html};
-use model::{Code, Error, Result, Value};
+use model::{Code, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 
 use super::{Display, Roles, Setting, VALUES_MAX, clipped, milliseconds, numeric, rounded};
 use crate::pages::dashboards::definition::Panel;
-use crate::pages::dashboards::range::in_words;
+use crate::pages::dashboards::range::{DAY_MS, in_words};
 use crate::ui::chart::{Bar, Bars, Census, Guide, SERIES_MAX};
 use crate::ui::format;
 
@@ -52,6 +52,15 @@ fn chart<'a, Key>(
     guides: &'a [Guide],
 ) -> Bars<'a, Key> {
     Bars { label: &panel.title, series, groups, guides, is_stacked: panel.stacked, decimals: panel.decimals }
+}
+
+/// The period of the bars at `times`. If only the windows at midnight have rows, these are daily totals.
+fn covered(window: DurationLiteral, times: &BTreeSet<i64>, zone: Zone) -> DurationLiteral {
+    let is_midnight =
+        |ms: &i64| ms.saturating_add(i64::from(zone.offset_at(ms.div_euclid(1_000))) * 1_000) % DAY_MS == 0;
+    let is_short = window.ticks(Precision::Ms).is_some_and(|ms| ms < DAY_MS);
+    let is_daily = is_short && times.len() > 1 && times.iter().all(is_midnight);
+    if is_daily { DurationLiteral { count: 1, unit: TimeUnit::Day } } else { window }
 }
 
 fn warning(text: &str) -> Markup {
@@ -149,7 +158,7 @@ impl Display for Windows<'_> {
             .partial_note("A bar that starts before the range", groups.first().map(|(ms, _)| *ms));
         Some(html! {
             (chart.over_time(zone))
-            @if let Some(length) = shape.window {
+            @if let Some(length) = shape.window.map(|length| covered(length, &times, zone)) {
                 p.panel-note.bar-period { "Each bar covers " @if length.count == 1 { "one " } (in_words(length)) "." }
             }
             (partial)

@@ -233,9 +233,12 @@ fn every_type_of_panel_shows_the_chosen_decimals() {
 
 #[test]
 fn bars_say_what_period_they_cover() {
-    for (length, words) in [("1n", "one month"), ("6h", "6 hours")] {
+    for (length, hours, words) in
+        [("1n", [0, 744], "one month"), ("6h", [0, 30], "6 hours"), ("6h", [0, 24], "one day")]
+    {
+        let rows = hours.map(|hour| (hour * 3_600_000, String::new(), Some(1.0)));
         let shape = Shape { window: model::DurationLiteral::parse(length), ..Shape::default() };
-        let chart = show(Kind::Bar, &[0, 2], &shape, &[(2_000, String::new(), Some(1.0))]).unwrap();
+        let chart = show(Kind::Bar, &[0, 2], &shape, &rows).unwrap();
         assert!(chart.contains(&format!("Each bar covers {words}.")), "{chart}");
     }
 }
