@@ -53,7 +53,7 @@ def last_month(sql):
             counter += used(meter, hour)
             rows.append(f"({hour * 3_600_000}, {counter})")
         sql(f"INSERT INTO heat.{meter} USING heat.meters TAGS ('{meter}', '{customer}') VALUES {''.join(rows)}")
-        billed = [hour for hour in hours if datetime.fromtimestamp(hour * 3600, COPENHAGEN).month == month]
+        billed = [hour for hour in hours if datetime.fromtimestamp(hour * 3600 - 1, COPENHAGEN).month == month]
         totals[meter] = sum(used(meter, hour) for hour in billed)
     return totals
 

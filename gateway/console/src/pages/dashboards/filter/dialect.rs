@@ -1,7 +1,7 @@
 //! The filter for queries in TDengine's dialect.
 
 use query::ast::{
-    At, BinaryOp, Expr, JoinKind, Query, Rewriter, Select, SelectItem, SetExpr, TableRef, any, walk,
+    At, BinaryOp, Expr, JoinKind, Query, Rewriter, Select, SelectItem, SetExpr, TableRef, Window, any, walk,
 };
 use query::function::is_non_scalar;
 
@@ -87,8 +87,12 @@ impl<'a> Walker<'a, '_> {
                 None if select.tags_only => continue,
                 None => {
                     select.filter = select.filter.take().and_then(|own| self.without_bounds(own, source));
-                    require(select, source, binary(column_of(source, time), BinaryOp::GtEq, first));
-                    require(select, source, binary(column_of(source, time), BinaryOp::Lt, end));
+                    let (after, before) = match closes_right(select) {
+                        true => (BinaryOp::Gt, BinaryOp::LtEq),
+                        false => (BinaryOp::GtEq, BinaryOp::Lt),
+                    };
+                    require(select, source, binary(column_of(source, time), after, first));
+                    require(select, source, binary(column_of(source, time), before, end));
                 }
             }
             self.shape.range.limited.push(source.index);
@@ -183,6 +187,15 @@ impl<'a> Walker<'a, '_> {
         }
         // A value may have the name of a tag, as in `SUM(capacity) AS capacity`.
         self.shape.keys.retain(|key| !computed.contains(&key.as_str()));
+    }
+}
+
+/// Whether the row at the end of the range counts instead of that at its start. A meter's reading tells what was used before it.
+fn closes_right(select: &Select) -> bool {
+    let is_consumption = |expr: &Expr| matches!(expr, Expr::Function { name, .. } if name == "consumption");
+    match &select.window {
+        Some(window) => matches!(window, Window::Interval { closes_right: true, .. }),
+        None => select.expressions().into_iter().any(|expr| any(expr, is_consumption)),
     }
 }
 

@@ -88,6 +88,20 @@ fn a_plain_query_gets_the_range_the_tag_and_its_keys() {
 }
 
 #[test]
+fn the_reading_at_the_end_of_the_range_counts_for_a_meter() {
+    let [first, end] = PERIOD.bounds();
+    let closed = format!("WHERE `ts` > TIMESTAMP '{first}' AND `ts` <= TIMESTAMP '{end}'");
+    for (items, window, range) in [
+        ("CONSUMPTION(t, 5) * 2", "", closed.as_str()),
+        ("_wstart, sum(t)", "INTERVAL(1d) CLOSED RIGHT", closed.as_str()),
+        ("_wstart, CONSUMPTION(t, 5)", "INTERVAL(1d)", "WHERE RANGE"),
+    ] {
+        let sql = |range| format!("SELECT {items} FROM s {range} {window}");
+        assert_dialect(&sql(""), None, &sql(range));
+    }
+}
+
+#[test]
 fn a_window_query_without_an_aggregate_gets_no_keys() {
     for window in ["INTERVAL(1m)", "SESSION(ts, 1m)", "EVENT_WINDOW START WITH t > 0 END WITH t < 0"] {
         assert_dialect(
