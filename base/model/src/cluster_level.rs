@@ -47,6 +47,9 @@ pub enum Feature {
     /// A node asks a vgroup's leader for the children with some tags, so that writers share the table of a series.
     TagDigests,
 
+    /// A database stores retention policies, whose durations the previous release would ignore.
+    RetentionPolicies,
+
     /// A mapping has the option `updateTags`, which the previous release would ignore.
     UpdateTags,
 
@@ -94,6 +97,8 @@ impl Feature {
             Self::SuccessStatuses => (12, "the key successStatuses"),
 
             Self::TagDigests => (12, "finding a series by its tags"),
+
+            Self::RetentionPolicies => (12, "storing a retention policy"),
 
             Self::UpdateTags => (12, "the option updateTags"),
 

@@ -10,7 +10,7 @@
 //! 1. `tag_digest`, `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
 //!    `stream`, `backup`, `unread`, `horizon`, `grant`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
-//!    `accepted_times`: databases and tables.
+//!    `policy`, `accepted_times`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`:
 //!    parts of requests and their results.
 //! 4. `value`, `decimal`, `types`: values and their types.
@@ -53,6 +53,7 @@ mod origin;
 mod partial;
 pub mod path;
 mod placement;
+mod policy;
 mod precision;
 mod quoting;
 mod reading_text;
@@ -105,6 +106,7 @@ pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minut
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
 pub use placement::vgroup_slot;
+pub use policy::{POLICY_TAG, Policies, RetentionPolicy};
 pub use precision::Precision;
 pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
 pub use reason::ErrorReason;

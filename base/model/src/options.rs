@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AcceptedTimes, Code, Error, Precision, Result, TableKeeps, TableUid, Zone, format_timestamp};
+use crate::{
+    AcceptedTimes, Code, Error, Feature, Policies, Precision, Result, RetentionPolicy, TableKeeps, TableUid,
+    Zone, format_timestamp,
+};
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
 /// shown and have no effect; `docs/sql.md` lists them.
@@ -57,12 +60,15 @@ pub struct DatabaseOptions {
     #[serde(skip)]
     pub table_keeps: Arc<TableKeeps>,
     /// DEFAULT_POLICY: the name by which InfluxDB clients know the retention policy of the rows without an `_rp` tag.
-    /// `None` is [`Self::AUTOGEN`].
+    /// `None` is [`Self::AUTOGEN`]. Requests that name no policy get it, unless [`Policies::default`] names another.
     #[serde(skip)]
     pub default_policy: Option<String>,
     /// SS_KEEPLOCAL: how long after its end a time bucket stays on the local disk. With `None`, no file moves.
     #[serde(skip)]
     pub ss_keep_local_minutes: Option<u32>,
+    /// The retention policies that InfluxQL's statements have stored.
+    #[serde(skip)]
+    pub policies: Arc<Policies>,
 }
 
 /// One option of ALTER DATABASE.
@@ -85,12 +91,31 @@ pub enum DatabaseChange {
     WalRollPeriodS(u64),
     WalSegmentSizeKib(u64),
     WalUnreadPeriodS(i64),
+    /// Renames the untagged policy, which keeps its rows and its duration.
     DefaultPolicy(String),
     /// 0 turns the option off.
     SsKeepLocalMinutes(u32),
+    /// Stores a policy, or replaces the one with its name. The first one also stores the untagged policy.
+    ///
+    /// If its duration exceeds KEEP, KEEP is raised to it. The stored policies that followed KEEP then get its former value
+    /// as their duration. KEEP is never lowered.
+    SetPolicy(RetentionPolicy),
+    /// Forgets a policy. Its remaining rows follow KEEP. If it was the default one, the untagged policy takes its place.
+    DropPolicy(String),
+    /// Chooses the policy of the requests that name none. No row changes its policy.
+    UsePolicy(String),
 }
 
 impl DatabaseChange {
+    /// What the cluster must have before the change is sent to the mnode.
+    #[must_use]
+    pub const fn feature(&self) -> Option<Feature> {
+        match self {
+            Self::SetPolicy(_) | Self::DropPolicy(_) | Self::UsePolicy(_) => Some(Feature::RetentionPolicies),
+            _ => None,
+        }
+    }
+
     /// Puts the change into `options`.
     pub fn apply(&self, options: &mut DatabaseOptions) {
         match *self {
@@ -111,9 +136,17 @@ impl DatabaseChange {
             Self::WalSegmentSizeKib(n) => options.wal.segment_size_kib = n,
             Self::WalUnreadPeriodS(n) => options.wal.unread_period_s = n,
             Self::DefaultPolicy(ref name) => {
+                let old = options.untagged_policy_name().to_owned();
+                Arc::make_mut(&mut options.policies).rename_untagged(&old, name);
                 options.default_policy = (name != DatabaseOptions::AUTOGEN).then(|| name.clone());
             }
             Self::SsKeepLocalMinutes(n) => options.ss_keep_local_minutes = (n != 0).then_some(n),
+            Self::SetPolicy(ref policy) => options.set_policy(policy),
+            Self::DropPolicy(ref name) => Arc::make_mut(&mut options.policies).remove(name),
+            Self::UsePolicy(ref name) => {
+                let default = (name != options.untagged_policy_name()).then(|| name.clone());
+                Arc::make_mut(&mut options.policies).default = default;
+            }
         }
     }
 }
@@ -141,8 +174,65 @@ impl DatabaseOptions {
 
     /// The name of the retention policy of the rows without an `_rp` tag.
     #[must_use]
-    pub fn default_policy_name(&self) -> &str {
+    pub fn untagged_policy_name(&self) -> &str {
         self.default_policy.as_deref().unwrap_or(Self::AUTOGEN)
+    }
+
+    /// The name of the retention policy of the requests that name none.
+    #[must_use]
+    pub fn default_policy_name(&self) -> &str {
+        self.policies.default.as_deref().unwrap_or_else(|| self.untagged_policy_name())
+    }
+
+    /// How long a policy keeps its points, in minutes. `policy` is its name, or empty for the untagged one.
+    #[must_use]
+    pub fn policy_keep_minutes(&self, policy: &str) -> u64 {
+        let name = if policy.is_empty() { self.untagged_policy_name() } else { policy };
+        self.effective_keep_minutes(self.policies.get(name).and_then(RetentionPolicy::minutes))
+    }
+
+    /// The policies that keep their points for less than KEEP, with that time in minutes.
+    pub fn shorter_policies(&self) -> impl Iterator<Item = (&str, u64)> {
+        let own =
+            self.policies.list.iter().filter_map(|policy| Some((policy.name.as_str(), policy.minutes()?)));
+        own.filter(|(_, minutes)| *minutes < self.keep_minutes[2])
+    }
+
+    /// Whether a table may keep its rows for less than the database's KEEP.
+    #[must_use]
+    #[inline]
+    pub fn has_shorter_keeps(&self) -> bool {
+        !self.table_keeps.is_empty() || self.shorter_policies().next().is_some()
+    }
+
+    fn set_policy(&mut self, policy: &RetentionPolicy) {
+        let untagged = self.untagged_policy_name().to_owned();
+        let (keep, needed) =
+            (self.keep_minutes[2], policy.minutes().unwrap_or(0).min(self.keep_minutes_max()));
+        let policies = Arc::make_mut(&mut self.policies);
+        policies.set(policy, &untagged);
+        if needed > keep {
+            policies.pin(keep);
+            self.keep_minutes = self.keep_minutes.map(|tier| if tier == keep { needed } else { tier });
+        }
+    }
+
+    /// Checks the names and the number of the retention policies.
+    ///
+    /// # Errors
+    /// [`Code::InvalidDatabaseOption`].
+    pub fn check_policies(&self) -> Result<()> {
+        let (stored, max) = (&self.policies.list, Policies::COUNT_MAX);
+        if stored.len() > max {
+            let text = format!("a database can have at most {max} retention policies");
+            return Err(
+                Error::text(Code::InvalidDatabaseOption, text).hint("drop one, or use another database")
+            );
+        }
+        let names = stored.iter().map(|policy| policy.name.as_str());
+        names
+            .chain([self.untagged_policy_name(), self.default_policy_name()])
+            .try_for_each(Self::check_policy_name)
     }
 
     /// Checks a name for DEFAULT_POLICY.
@@ -168,7 +258,9 @@ impl DatabaseOptions {
             self.default_policy.clone().map(DatabaseChange::DefaultPolicy),
             self.ss_keep_local_minutes.map(DatabaseChange::SsKeepLocalMinutes),
         ];
-        options.into_iter().flatten().collect()
+        let policies = self.policies.list.iter().cloned().map(DatabaseChange::SetPolicy);
+        let default = self.policies.default.clone().map(DatabaseChange::UsePolicy);
+        options.into_iter().flatten().chain(policies).chain(default).collect()
     }
 
     /// Takes all that the postcard form of this type leaves out from `known`.
@@ -177,6 +269,7 @@ impl DatabaseOptions {
         self.table_keeps = Arc::clone(&known.table_keeps);
         self.default_policy.clone_from(&known.default_policy);
         self.ss_keep_local_minutes = known.ss_keep_local_minutes;
+        self.policies = Arc::clone(&known.policies);
     }
 
     /// What is wrong with KEEP beside DURATION, in numbers.
@@ -312,6 +405,7 @@ impl Default for DatabaseOptions {
             table_keeps: Arc::default(),
             default_policy: None,
             ss_keep_local_minutes: None,
+            policies: Arc::default(),
         }
     }
 }
@@ -346,24 +440,39 @@ impl DatabaseOptions {
         own.unwrap_or(u64::MAX).min(self.keep_minutes[2])
     }
 
-    /// The ticks that the present and future children of a super table accept at `now_ns`.
+    /// The effective KEEP in minutes of a table without its own: a child of `stable`, or a normal table.
+    ///
+    /// `policy` is the table's `_rp`, which is empty if it has none. If that is not known, the result is the longest possible.
     #[must_use]
-    pub fn children_times(&self, stable: TableUid, now_ns: i64) -> AcceptedTimes {
+    pub fn inherited_keep_minutes(&self, stable: Option<TableUid>, policy: Option<&str>) -> u64 {
+        match (stable.and_then(|stable| self.table_keeps.of_stable(stable)), policy) {
+            (None, Some(policy)) => self.policy_keep_minutes(policy),
+            (own, _) => self.effective_keep_minutes(own),
+        }
+    }
+
+    /// The ticks that the present and future children of a super table accept at `now_ns`. `policy` is as in
+    /// [`inherited_keep_minutes`](Self::inherited_keep_minutes).
+    #[must_use]
+    pub fn children_times(&self, stable: TableUid, policy: Option<&str>, now_ns: i64) -> AcceptedTimes {
         let ticks = |own: Option<u64>| self.accepted_ticks_within(self.effective_keep_minutes(own), now_ns);
         let children = self.table_keeps.stables.get(&stable).into_iter().flat_map(|of| &of.children);
         AcceptedTimes {
-            common: ticks(self.table_keeps.of_stable(stable)),
+            common: ticks(Some(self.inherited_keep_minutes(Some(stable), policy))),
             first_ticks: children
                 .map(|(name, keep)| (name.clone(), *ticks(Some(keep.minutes)).start()))
                 .collect(),
         }
     }
 
-    /// The effective KEEP in minutes of a child of `stable`, or of a normal table.
+    /// The effective KEEP in minutes of a child of `stable`, or of a normal table. `policy` is as in
+    /// [`inherited_keep_minutes`](Self::inherited_keep_minutes).
     #[must_use]
-    pub fn table_keep_minutes(&self, stable: Option<TableUid>, table: &str) -> u64 {
-        let own = self.table_keeps.named(stable, table).map(|keep| keep.minutes);
-        self.effective_keep_minutes(own.or_else(|| self.table_keeps.of_stable(stable?)))
+    pub fn table_keep_minutes(&self, stable: Option<TableUid>, table: &str, policy: Option<&str>) -> u64 {
+        match self.table_keeps.named(stable, table) {
+            Some(own) => self.effective_keep_minutes(Some(own.minutes)),
+            None => self.inherited_keep_minutes(stable, policy),
+        }
     }
 
     /// As [`accepted_ticks`](Self::accepted_ticks), for a table with this effective KEEP.
@@ -380,13 +489,20 @@ impl DatabaseOptions {
         let children = keeps.stables.get(&relation).into_iter().flat_map(|stable| stable.children.values());
         let values =
             children.flat_map(|child| [child.uid.0, self.effective_keep_minutes(Some(child.minutes))]);
-        values.fold(self.effective_keep_minutes(keeps.of_stable(relation)), |digest, value| {
-            digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
-        })
+        let policies = self.shorter_policies().filter(|_| keeps.of_stable(relation).is_none());
+        let policies = policies.flat_map(|(name, minutes)| {
+            let is_untagged = name == self.untagged_policy_name();
+            name.bytes().map(u64::from).chain([u64::from(is_untagged), minutes])
+        });
+        values
+            .chain(policies)
+            .fold(self.effective_keep_minutes(keeps.of_stable(relation)), |digest, value| {
+                digest.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31) ^ value
+            })
     }
 
     /// Checks the time of a row that the database accepts against the KEEP of its table: a child of `stable`, or a
-    /// normal table.
+    /// normal table. `policy` is as in [`inherited_keep_minutes`](Self::inherited_keep_minutes).
     ///
     /// # Errors
     /// Those of [`check_tick`](Self::check_tick).
@@ -395,20 +511,32 @@ impl DatabaseOptions {
         &self,
         stable: Option<TableUid>,
         table: &str,
+        policy: Option<&str>,
         tick: i64,
         now_ns: i64,
     ) -> Result<()> {
-        // Recent rows need no lookup.
-        if self.table_keeps.is_empty()
-            || self.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).contains(&tick)
-        {
+        if !self.may_be_past_table_keep(tick, now_ns) {
             return Ok(());
         }
-        self.check_tick(
-            &self.accepted_ticks_within(self.table_keep_minutes(stable, table), now_ns),
-            tick,
-            table,
-        )
+        let minutes = self.table_keep_minutes(stable, table, policy);
+        let accepted = self.accepted_ticks_within(minutes, now_ns);
+        self.check_tick(&accepted, tick, table).map_err(|error| match policy {
+            Some(policy) if minutes < self.table_keep_minutes(stable, table, None) => {
+                let name = if policy.is_empty() { self.untagged_policy_name() } else { policy };
+                let first = format_timestamp(*accepted.start(), self.precision, Zone::UTC);
+                error
+                    .hint(format!("accepted now: from {first} (the duration of the retention policy {name})"))
+            }
+            _ => error,
+        })
+    }
+
+    /// Whether a row that the database accepts needs [`check_table_tick`](Self::check_table_tick). Recent rows do not.
+    #[must_use]
+    #[inline]
+    pub fn may_be_past_table_keep(&self, tick: i64, now_ns: i64) -> bool {
+        self.has_shorter_keeps()
+            && !self.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).contains(&tick)
     }
 
     /// The first tick that SS_KEEPLOCAL keeps on the local disk at `now_ns`. `None` if the option is off.

@@ -407,6 +407,12 @@ impl TableSchema {
         self.tags.iter().enumerate().find(|(_, c)| c.name == name)
     }
 
+    /// The `_rp` of all its tables: empty if it has no such tag, and `None` if they can differ.
+    #[must_use]
+    pub fn sole_policy(&self) -> Option<&'static str> {
+        self.tag(crate::POLICY_TAG).is_none().then_some("")
+    }
+
     /// The data column with this id and its place.
     #[must_use]
     pub fn column_by_id(&self, id: ColumnId) -> Option<(usize, &ColumnDef)> {

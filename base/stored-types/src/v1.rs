@@ -67,7 +67,12 @@ frozen!(struct DatabaseOptions => model::DatabaseOptions {
     table_prefix: i16,
     table_suffix: i16,
     wal: WalOptions,
-} with { table_keeps: std::sync::Arc::default(), default_policy: None, ss_keep_local_minutes: None });
+} with {
+    table_keeps: std::sync::Arc::default(),
+    default_policy: None,
+    ss_keep_local_minutes: None,
+    policies: std::sync::Arc::default()
+});
 frozen!(enum DatabaseChange => model::DatabaseChange {
     Replica(value: u8),
     BufferMib(value: u32),

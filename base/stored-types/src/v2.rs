@@ -94,8 +94,11 @@ message!(
         table_keeps,
         default_policy,
         ss_keep_local_minutes,
+        policies,
     }
 );
+message!(model::Policies = pb::Policies { list, default } or default);
+message!(model::RetentionPolicy = pb::RetentionPolicy { name, duration_ns, shard_duration_ns, replication });
 message!(model::TableKeeps = pb::TableKeeps { stables, normal } or default);
 message!(model::StableKeep = pb::StableKeep { minutes, children });
 message!(model::TableKeep = pb::TableKeep { uid, minutes });
@@ -119,6 +122,9 @@ oneof!(model::DatabaseChange = pb::DatabaseChange in database_change {
     WalUnreadPeriodS(value),
     DefaultPolicy(value),
     SsKeepLocalMinutes(value),
+    SetPolicy(value),
+    DropPolicy(value),
+    UsePolicy(value),
 });
 message!(
     model::WalOptions = pb::WalOptions {

@@ -14,7 +14,7 @@ pub const MESSAGE_TIME: &str = "ts";
 /// The field of protocols that have one value for each point.
 pub const POINT_VALUE: &str = "_value";
 /// The tag that holds InfluxDB's retention policy.
-pub const RETENTION_POLICY: &str = "_rp";
+pub const RETENTION_POLICY: &str = model::POLICY_TAG;
 /// The tag of a super table that was created without any, because it needs one.
 pub const NO_TAG: &str = "_tag_null";
 /// The column of a super table that was created with tags only.
@@ -23,13 +23,14 @@ pub const NO_COLUMN: &str = "_column_null";
 const FIELD_SUFFIX: &str = "::field";
 const TAG_SUFFIX: &str = "::tag";
 
-/// The value of [`RETENTION_POLICY`] for the policy that a request names. It is empty for the default policy. Early
-/// clients of InfluxDB call `autogen` `default`.
+/// The value of [`RETENTION_POLICY`] for the policy that a request names, or for the default policy if `name` is empty.
+/// It is empty for the untagged policy. Early clients of InfluxDB call `autogen` `default`.
 #[must_use]
-pub fn stored_policy<'a>(options: &DatabaseOptions, name: &'a str) -> &'a str {
-    let is_default =
-        options.default_policy.as_deref().map_or(matches!(name, "autogen" | "default"), |own| own == name);
-    if is_default { "" } else { name }
+pub fn stored_policy<'a>(options: &'a DatabaseOptions, name: &'a str) -> &'a str {
+    let name = if name.is_empty() { options.default_policy_name() } else { name };
+    let is_alias =
+        || name == "default" && options.default_policy.is_none() && options.policies.get(name).is_none();
+    if name == options.untagged_policy_name() || is_alias() { "" } else { name }
 }
 
 /// Whether a value belongs to a row or to its table.

@@ -71,10 +71,13 @@ impl Engine {
 /// The oldest time that is still worth copying.
 pub(super) fn first_kept(relation: &Relation, now_ns: i64) -> i64 {
     let (options, soon_ns) = (&relation.database.options, now_ns.saturating_add(KEEP_MARGIN_NS));
+    let policy = relation.schema().and_then(|schema| schema.sole_policy());
     let minutes = match &relation.kind {
-        RelationKind::Stable(stable) => return *options.children_times(stable.uid, soon_ns).of_any().start(),
+        RelationKind::Stable(stable) => {
+            return *options.children_times(stable.uid, policy, soon_ns).of_any().start();
+        }
         RelationKind::Child { table, .. } | RelationKind::Normal(table) => {
-            options.table_keep_minutes(table.stable(), &table.name)
+            options.table_keep_minutes(table.stable(), &table.name, policy)
         }
         RelationKind::System { .. } | RelationKind::View(_) => return i64::MIN,
     };

@@ -64,10 +64,10 @@ impl WriteTarget {
     pub fn times(&self, now_ns: i64) -> AcceptedTimes {
         let options = &self.database.options;
         match self.stable {
-            Some(stable) => options.children_times(stable, now_ns),
-            None => {
-                options.accepted_ticks_within(options.table_keep_minutes(None, &self.name), now_ns).into()
-            }
+            Some(stable) => options.children_times(stable, self.schema.sole_policy(), now_ns),
+            None => options
+                .accepted_ticks_within(options.table_keep_minutes(None, &self.name, Some("")), now_ns)
+                .into(),
         }
     }
 }

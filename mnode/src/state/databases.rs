@@ -219,7 +219,7 @@ fn check_options(options: &DatabaseOptions) -> Result<()> {
         ));
     }
     options.check_keep()?;
-    DatabaseOptions::check_policy_name(options.default_policy_name())?;
+    options.check_policies()?;
     if !matches!(options.replica, 1 | 3) {
         return Err(
             Error::not_supported(format_args!("REPLICA {}", options.replica)).hint("use REPLICA 1 or 3")

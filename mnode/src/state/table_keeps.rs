@@ -142,7 +142,7 @@ mod tests {
         let (mut state, m) = new_state();
         let days = |state: &MnodeState| {
             let options = &state.catalog().database("d").unwrap().info.options;
-            ["own", "other"].map(|name| options.table_keep_minutes(Some(m), name) / DAY)
+            ["own", "other"].map(|name| options.table_keep_minutes(Some(m), name, None) / DAY)
         };
         set(&mut state, vec![change("m", m, m, 30 * DAY), change("own", TableUid(900), m, 90 * DAY)])
             .unwrap();

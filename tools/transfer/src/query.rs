@@ -62,7 +62,7 @@ pub(crate) async fn use_server_zone(connection: &Connection) -> Result<String> {
 /// The name of the default policy in a CREATE DATABASE statement.
 pub(crate) fn default_policy(definition: &str) -> Result<String> {
     match sql::parser::parse(definition)? {
-        Statement::CreateDatabase { options, .. } => Ok(options.default_policy_name().to_owned()),
+        Statement::CreateDatabase { options, .. } => Ok(options.untagged_policy_name().to_owned()),
         _ => Err(Error::internal("the definition of a database is not a CREATE DATABASE statement")),
     }
 }

@@ -149,7 +149,7 @@ pub(super) fn check_runs(
             options.check_tick(&accepted, *last, &run.table.name)?;
         }
         if has_table_keeps && let Some(first) = rows.first() {
-            options.check_table_tick(stable, &run.table.name, *first, as_of_ns)?;
+            options.check_table_tick(stable, &run.table.name, None, *first, as_of_ns)?;
         }
         start = end;
     }

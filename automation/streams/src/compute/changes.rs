@@ -25,7 +25,7 @@ impl Computation {
         let has_own_keeps = target.table_keeps.stables.get(&uid).is_some_and(|of| !of.children.is_empty());
         let kept_from = |table: &str| {
             let child = if has_own_keeps { children.get(table) } else { None };
-            child.map_or(usual, |child| edge(target.table_keep_minutes(Some(uid), &child.name)))
+            child.map_or(usual, |child| edge(target.table_keep_minutes(Some(uid), &child.name, None)))
         };
         self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
         let (mut has_read_tag, mut has_counter_tag) = (self.definition.plan.reads_tags(), false);

@@ -210,7 +210,7 @@ impl<'a> Binder<'a> {
             tick = Some(self.check_kept(self.rules.precision.ticks_from_ns(self.received_ns))?);
         }
         if let (Some(tick), Some(kept)) = (tick, &self.table_keeps) {
-            kept.options.check_table_tick(kept.stable, table, tick, kept.now_ns)?;
+            kept.options.check_table_tick(kept.stable, table, None, tick, kept.now_ns)?;
         }
         let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {

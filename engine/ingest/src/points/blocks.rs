@@ -171,7 +171,7 @@ impl Chunk {
             let Table { measurement, target } = &tables[row.owner];
             let needed = &self.measurements[*measurement].needed;
             let stable = needed.stored().map(|stable| stable.uid);
-            let Err(error) = options.check_table_tick(stable, &target.table.name, tick, now_ns) else {
+            let Err(error) = options.check_table_tick(stable, &target.table.name, None, tick, now_ns) else {
                 return true;
             };
             self.rejections.push(PointError::new(error, row.offset).in_table(needed.name()));

@@ -415,7 +415,8 @@ impl Chunk {
         }
         let Series { measurement, table } = &self.series[series];
         let Some(stable) = self.measurements[*measurement].needed.stored() else { return Ok(()) };
-        let check = |name: &str| options.check_table_tick(Some(stable.uid), name, tick, self.context.now_ns);
+        let check =
+            |name: &str| options.check_table_tick(Some(stable.uid), name, None, tick, self.context.now_ns);
         match table {
             SeriesTable::Cached(target) => check(&target.table.name),
             SeriesTable::Uncached(uncached) => match check(uncached.search.first_name()) {

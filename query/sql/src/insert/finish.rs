@@ -167,12 +167,12 @@ fn with_ids(relation: &Relation, places: &[usize], columns: Vec<ArrayRef>) -> Ve
 fn check_times(relation: &Relation, batch: &Finished, now_ns: i64) -> Result<()> {
     let options = &relation.database.options;
     let accepted = options.accepted_ticks(now_ns);
-    let ticks = batch.ticks();
+    let (ticks, policy) = (batch.ticks(), relation.schema.sole_policy());
     for run in &batch.runs {
         let name = relation.tables.get(run.table).map_or("", |table| table.name.as_str());
         for tick in ticks.get(run.start..run.end).unwrap_or_default() {
             options.check_tick(&accepted, *tick, name)?;
-            options.check_table_tick(relation.stable, name, *tick, now_ns)?;
+            options.check_table_tick(relation.stable, name, policy, *tick, now_ns)?;
         }
     }
     Ok(())

@@ -91,7 +91,10 @@ impl DatabaseOption {
                 | Change::WalSegmentSizeKib(_)
                 | Change::WalUnreadPeriodS(_)
                 | Change::DefaultPolicy(_)
-                | Change::SsKeepLocalMinutes(_),
+                | Change::SsKeepLocalMinutes(_)
+                | Change::SetPolicy(_)
+                | Change::DropPolicy(_)
+                | Change::UsePolicy(_),
             ) => return None,
         };
         (!is_default).then_some(why)
