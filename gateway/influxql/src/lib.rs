@@ -8,7 +8,7 @@
 //!
 //! 1. `http`: the route, its parameters and its statuses.
 //! 2. `statement`: runs the statements of a request in order.
-//! 3. `show`, `change`, `select`: one module for each kind of statement.
+//! 3. `show`, `change`, `into`, `select`: one module for each kind of statement.
 //! 4. `source`: all reading through the engine.
 //! 5. `eval`: windows, aggregates, fill and transformations, without I/O.
 //! 6. `plan`: checks a SELECT and resolves its names, without I/O.
@@ -21,6 +21,7 @@ mod change;
 mod context;
 mod eval;
 mod http;
+mod into;
 mod output;
 mod plan;
 mod scalar;

@@ -6,8 +6,9 @@ use model::{Code, Error, ErrorKind, Result};
 
 use crate::context::Context;
 use crate::output::Output;
+use crate::syntax::Name;
 use crate::syntax::ast::Statement;
-use crate::{change, select, show};
+use crate::{change, into, select, show};
 
 const NOT_EXECUTED: &str = "not executed";
 
@@ -62,6 +63,7 @@ async fn run(cx: &Context, statement: &Statement, output: &mut Output) -> Result
     cx.engine.await_metadata().await?;
     let result = match statement {
         Statement::Select(query) => select::run(cx, query, output).await,
+        Statement::SelectInto(query) => into::run(cx, query, output).await,
         Statement::Refused(refusal) => Err(refusal.error()),
         _ if is_change(statement) => change::run(cx, statement).await,
         _ => show::run(cx, statement, output).await,
@@ -113,12 +115,17 @@ pub(crate) fn change_keywords(statement: &Statement) -> Option<&'static str> {
         Statement::CreateDatabase { .. } => Some("CREATE DATABASE"),
         Statement::CreateRetentionPolicy { .. } => Some("CREATE RETENTION POLICY"),
         Statement::AlterRetentionPolicy { .. } => Some("ALTER RETENTION POLICY"),
+        Statement::DropRetentionPolicy { .. } => Some("DROP RETENTION POLICY"),
+        Statement::CreateContinuousQuery(_) => Some("CREATE CONTINUOUS QUERY"),
+        Statement::DropContinuousQuery { .. } => Some("DROP CONTINUOUS QUERY"),
+        Statement::SelectInto(_) => Some("SELECT INTO"),
         Statement::DropDatabase { .. } => Some("DROP DATABASE"),
         Statement::DropMeasurement { .. } => Some("DROP MEASUREMENT"),
         Statement::DropSeries(_) => Some("DROP SERIES"),
         Statement::Delete(_) => Some("DELETE"),
         Statement::Select(_)
         | Statement::ShowDatabases
+        | Statement::ShowContinuousQueries
         | Statement::ShowRetentionPolicies { .. }
         | Statement::Show(_)
         | Statement::Refused(_) => None,
@@ -137,6 +144,12 @@ fn get_warning(statement: &Statement) -> Option<String> {
         Statement::CreateDatabase { name, .. }
         | Statement::DropDatabase { name }
         | Statement::DropMeasurement { name } => format!("{keywords} {name}"),
+        Statement::DropRetentionPolicy { database, name }
+        | Statement::DropContinuousQuery { database, name } => {
+            format!("{keywords} {} ON {}", Name(name), Name(database))
+        }
+        Statement::CreateContinuousQuery(query) => query.to_string(),
+        Statement::SelectInto(query) => query.to_string(),
         _ => keywords.to_owned(),
     };
     Some(format!("deprecated use of '{shown}' in a read only context, please use a POST request instead"))
@@ -145,6 +158,7 @@ fn get_warning(statement: &Statement) -> Option<String> {
 fn description(statement: &Statement) -> String {
     match statement {
         Statement::Select(query) => format!("/* InfluxQL */ {query}"),
+        Statement::SelectInto(query) => format!("/* InfluxQL */ {query}"),
         _ => format!("/* InfluxQL {} */", change_keywords(statement).unwrap_or("SHOW")),
     }
 }

@@ -32,7 +32,9 @@ impl From<Place> for model::Place {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Statement {
     Select(Box<Select>),
+    SelectInto(Box<SelectInto>),
     ShowDatabases,
+    ShowContinuousQueries,
     /// `SHOW RETENTION POLICIES [ON database]`.
     ShowRetentionPolicies {
         database: Option<String>,
@@ -53,6 +55,15 @@ pub enum Statement {
         database: String,
         policy: Policy,
     },
+    DropRetentionPolicy {
+        database: String,
+        name: String,
+    },
+    CreateContinuousQuery(Box<ContinuousQuery>),
+    DropContinuousQuery {
+        database: String,
+        name: String,
+    },
     DropDatabase {
         name: String,
     },
@@ -67,7 +78,7 @@ pub enum Statement {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Refusal {
-    /// What is not supported, such as `SELECT INTO`.
+    /// What is not supported, such as `Flux`.
     pub what: &'static str,
     pub hint: &'static str,
     pub place: Place,
@@ -129,6 +140,35 @@ pub enum KeyFilter {
         regex: Regex,
         negated: bool,
     },
+}
+
+/// `CREATE CONTINUOUS QUERY name ON database [RESAMPLE [EVERY ..] [FOR ..]] BEGIN .. END`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ContinuousQuery {
+    pub name: String,
+    pub database: String,
+    /// Positive.
+    pub every_ns: Option<i64>,
+    /// Positive, and at least `every_ns` and the interval.
+    pub for_ns: Option<i64>,
+    /// It has [`Select::interval_ns`] if its select list has a call. InfluxDB stores one without, and never runs it.
+    pub into: SelectInto,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SelectInto {
+    pub target: Target,
+    pub select: Box<Select>,
+}
+
+/// What follows `INTO`: `[[database.]policy.]name`. An empty part is `None`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Target {
+    pub database: Option<String>,
+    pub policy: Option<String>,
+    /// `None` for `:MEASUREMENT`, which is the name of each series.
+    pub name: Option<String>,
+    pub place: Place,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -1,16 +1,17 @@
-//! Writes syntax trees as InfluxQL, for messages. The text has only the parentheses that it needs.
+//! Writes syntax trees as InfluxQL that reads as the same tree. The text is that of InfluxDB, but it has only the parentheses
+//! that it needs, and a float keeps its digits beyond the third decimal.
 
 use std::fmt::{Display, Formatter, Result, Write as _};
 
 use super::ast::{
-    Arithmetic, Cast, Comparison, Dimension, Expr, ExprKind, Field, Fill, Literal, Measurement,
-    MeasurementName, Order, Page, Place, Regex, Select, Source,
+    Arithmetic, Cast, Comparison, ContinuousQuery, Dimension, Expr, ExprKind, Field, Fill, Literal,
+    Measurement, MeasurementName, Order, Page, Place, Regex, Select, SelectInto, Source, Target,
 };
 use super::expression::{CASTS, COMPARISON_PRECEDENCE, Operator};
 use super::{duration, lexer};
 
 /// A name, in double quotes if it needs them.
-struct Name<'a>(&'a str);
+pub struct Name<'a>(pub &'a str);
 
 /// Items with commas between them.
 struct List<'a, T>(&'a [T]);
@@ -24,9 +25,47 @@ impl Display for Place {
     }
 }
 
+impl Display for ContinuousQuery {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        write!(f, "CREATE CONTINUOUS QUERY {} ON {}", Name(&self.name), Name(&self.database))?;
+        if self.every_ns.or(self.for_ns).is_some() {
+            f.write_str(" RESAMPLE")?;
+        }
+        self.every_ns.iter().try_for_each(|&ns| write!(f, " EVERY {}", Literal::Duration(ns)))?;
+        self.for_ns.iter().try_for_each(|&ns| write!(f, " FOR {}", Literal::Duration(ns)))?;
+        write!(f, " BEGIN {} END", self.into)
+    }
+}
+
+impl Display for SelectInto {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        write!(f, "SELECT {} INTO {}", List(&self.select.fields), self.target)?;
+        self.select.write_clauses(f)
+    }
+}
+
+impl Display for Target {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        qualifiers(f, self.database.as_deref(), self.policy.as_deref())?;
+        match &self.name {
+            Some(name) => Name(name).fmt(f),
+            None if self.database.is_none() && self.policy.is_none() => f.write_str(r#""".:MEASUREMENT"#),
+            None => f.write_str(":MEASUREMENT"),
+        }
+    }
+}
+
 impl Display for Select {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        write!(f, "SELECT {} FROM {}", List(&self.fields), List(&self.sources))?;
+        write!(f, "SELECT {}", List(&self.fields))?;
+        self.write_clauses(f)
+    }
+}
+
+impl Select {
+    /// Writes from `FROM` on.
+    fn write_clauses(&self, f: &mut Formatter<'_>) -> Result {
+        write!(f, " FROM {}", List(&self.sources))?;
         if let Some(condition) = &self.condition {
             write!(f, " WHERE {condition}")?;
         }
@@ -39,7 +78,8 @@ impl Display for Select {
             Fill::Previous => f.write_str(" fill(previous)"),
             Fill::Linear => f.write_str(" fill(linear)"),
             Fill::Integer(value) => write!(f, " fill({value})"),
-            Fill::Float(value) => write!(f, " fill({})", Literal::Float(value)),
+            Fill::Float(value) if value.fract() == 0.0 => write!(f, " fill({value}.0)"),
+            Fill::Float(value) => write!(f, " fill({value})"),
         }?;
         f.write_str(match self.order {
             None => "",
@@ -48,7 +88,7 @@ impl Display for Select {
         })?;
         page(f, "", self.rows)?;
         page(f, "S", self.series)?;
-        self.zone.iter().try_for_each(|zone| write!(f, " tz({})", Literal::String(zone.clone())))
+        self.zone.iter().try_for_each(|zone| write!(f, " TZ({})", Literal::String(zone.clone())))
     }
 }
 
@@ -77,16 +117,20 @@ impl Display for Source {
 
 impl Display for Measurement {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        match (&self.database, &self.policy) {
-            (Some(database), Some(policy)) => write!(f, "{}.{}.", Name(database), Name(policy)),
-            (Some(database), None) => write!(f, "{}..", Name(database)),
-            (None, Some(policy)) => write!(f, "{}.", Name(policy)),
-            (None, None) => Ok(()),
-        }?;
+        qualifiers(f, self.database.as_deref(), self.policy.as_deref())?;
         match &self.name {
             MeasurementName::Exact(name) => Name(name).fmt(f),
             MeasurementName::Regex(regex) => regex.fmt(f),
         }
+    }
+}
+
+fn qualifiers(f: &mut Formatter<'_>, database: Option<&str>, policy: Option<&str>) -> Result {
+    match (database, policy) {
+        (Some(database), Some(policy)) => write!(f, "{}.{}.", Name(database), Name(policy)),
+        (Some(database), None) => write!(f, "{}..", Name(database)),
+        (None, Some(policy)) => write!(f, "{}.", Name(policy)),
+        (None, None) => Ok(()),
     }
 }
 
@@ -170,7 +214,7 @@ impl Display for Literal {
         match self {
             Self::Integer(value) => value.fmt(f),
             Self::Unsigned(value) => value.fmt(f),
-            Self::Float(value) if value.fract() == 0.0 => write!(f, "{value}.0"),
+            Self::Float(value) if format!("{value:.3}").parse() == Ok(*value) => write!(f, "{value:.3}"),
             Self::Float(value) => value.fmt(f),
             Self::String(text) => quoted(f, text, '\''),
             Self::Boolean(value) => value.fmt(f),

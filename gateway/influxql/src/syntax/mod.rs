@@ -1,6 +1,7 @@
-//! InfluxQL text to syntax trees, as InfluxDB 1 reads it. The nodes of a SELECT have `Display`, which writes InfluxQL.
+//! InfluxQL text to syntax trees, as InfluxDB 1 reads it. The nodes of a SELECT and of a continuous query have `Display`, which writes InfluxQL.
 
 pub mod ast;
+mod continuous;
 mod display;
 mod duration;
 mod expression;
@@ -13,6 +14,7 @@ mod statement;
 
 use model::{Code, Error, Result};
 
+pub use self::display::Name;
 pub use self::parameters::Parameters;
 use self::parser::Parser;
 

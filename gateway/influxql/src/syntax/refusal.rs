@@ -16,12 +16,7 @@ struct Family {
 /// The most keywords of a start.
 const KEYWORDS_MAX: usize = 4;
 
-const FAMILIES: [Family; 9] = [
-    Family {
-        starts: &["CREATE CONTINUOUS", "DROP CONTINUOUS", "SHOW CONTINUOUS"],
-        what: "continuous queries",
-        hint: "use CREATE STREAM in SQL; see docs/streams.md",
-    },
+const FAMILIES: [Family; 7] = [
     Family {
         starts: &["CREATE USER", "DROP USER", "SHOW USERS", "SHOW GRANTS", "SET PASSWORD", "GRANT", "REVOKE"],
         what: "users and privileges in InfluxQL",
@@ -31,11 +26,6 @@ const FAMILIES: [Family; 9] = [
         starts: &["CREATE SUBSCRIPTION", "DROP SUBSCRIPTION", "SHOW SUBSCRIPTIONS"],
         what: "InfluxDB's subscriptions",
         hint: "use CREATE TOPIC in SQL, and read the topic with a consumer",
-    },
-    Family {
-        starts: &["DROP RETENTION"],
-        what: "DROP RETENTION POLICY",
-        hint: "use DELETE or DROP DATABASE, or change the duration with ALTER RETENTION POLICY",
     },
     Family {
         starts: &["DROP SHARD", "SHOW SHARD", "SHOW SHARDS"],
@@ -80,8 +70,8 @@ impl Refusal {
     }
 }
 
-pub(super) const fn select_into(place: Place) -> Refusal {
-    Refusal { what: "SELECT INTO", hint: "use INSERT INTO .. SELECT or CREATE STREAM in SQL", place }
+pub(super) const fn subquery_into(place: Place) -> Refusal {
+    Refusal { what: "INTO in a subquery", hint: "move INTO to the outermost SELECT", place }
 }
 
 pub(super) const fn descending_show(place: Place) -> Refusal {

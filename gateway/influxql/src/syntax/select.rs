@@ -4,28 +4,44 @@ use model::{Error, Result, Zone};
 
 use super::ast::{
     Dimension, Expr, ExprKind, Field, Fill, Literal, Measurement, MeasurementName, Order, Page, Place,
-    Select, Source,
+    Select, SelectInto, Source, Statement, Target,
 };
 use super::lexer::Token;
 use super::parser::{Parser, error};
 use super::refusal;
 
 impl Parser<'_> {
-    pub(super) fn select(&mut self) -> Result<Box<Select>> {
-        // Subqueries recurse through this function, so the other clauses stay out of its stack frame.
-        let mut select = self.up_to_sources()?;
-        select.sources = self.list(Self::source)?;
-        self.after_sources(&mut select).map(|()| select)
+    pub(super) fn select_statement(&mut self) -> Result<Statement> {
+        let mut select = self.select_list()?;
+        let target = self.after("INTO", Self::target)?;
+        self.after_select_list(&mut select)?;
+        Ok(match target {
+            Some(target) => Statement::SelectInto(Box::new(SelectInto { target, select })),
+            None => Statement::Select(select),
+        })
     }
 
-    fn up_to_sources(&mut self) -> Result<Box<Select>> {
+    fn subquery(&mut self) -> Result<Box<Select>> {
+        let mut select = self.select_list()?;
+        self.refuse_target()?;
+        self.after_select_list(&mut select).map(|()| select)
+    }
+
+    /// Reads from `FROM` on.
+    pub(super) fn after_select_list(&mut self, select: &mut Select) -> Result<()> {
+        // Subqueries recurse through this function, so the other clauses stay out of its stack frame.
+        self.expect("FROM")?;
+        select.sources = self.list(Self::source)?;
+        self.after_sources(select)
+    }
+
+    /// A statement that has only its fields so far.
+    pub(super) fn select_list(&mut self) -> Result<Box<Select>> {
         let place = self.place();
         self.expect("SELECT")?;
         self.is_in_select_list = true;
         let fields = self.list(Self::field)?;
         self.is_in_select_list = false;
-        self.skip_target()?;
-        self.expect("FROM")?;
         Ok(Box::new(Select {
             fields,
             sources: Vec::new(),
@@ -58,15 +74,26 @@ impl Parser<'_> {
         Ok(Field { expr: self.item()?, alias: self.after("AS", Self::name)? })
     }
 
-    /// `INTO name`, where the name can end with `.:MEASUREMENT`.
-    fn skip_target(&mut self) -> Result<()> {
-        let place = self.place();
-        let Some(first) = self.after("INTO", Self::name)? else { return Ok(()) };
-        if matches!(self.path(first)?.last(), Some(None)) {
-            self.expect(":")?;
+    /// Reads what follows `INTO`.
+    pub(super) fn target(&mut self) -> Result<Target> {
+        let (place, first) = (self.place(), self.name()?);
+        let mut path = self.path(first)?;
+        if matches!(path.last(), Some(None)) {
+            if !self.take(":") {
+                return Err(self.unexpected("identifier"));
+            }
             self.expect("MEASUREMENT")?;
         }
-        self.refusal = Some(refusal::select_into(place));
+        let mut part = || path.pop().flatten().filter(|part| !part.is_empty());
+        let (name, policy, database) = (part(), part(), part());
+        Ok(Target { database, policy, name, place })
+    }
+
+    /// InfluxDB ignores the INTO of a subquery, and writes nothing.
+    fn refuse_target(&mut self) -> Result<()> {
+        if let Some(target) = self.after("INTO", Self::target)? {
+            self.refusal = Some(refusal::subquery_into(target.place));
+        }
         Ok(())
     }
 
@@ -76,7 +103,7 @@ impl Parser<'_> {
         }
         self.open()?;
         self.subqueries += 1;
-        let select = self.select()?;
+        let select = self.subquery()?;
         self.subqueries -= 1;
         self.close().map(|()| Source::Subquery(select))
     }

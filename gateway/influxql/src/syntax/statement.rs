@@ -30,7 +30,7 @@ impl Parser<'_> {
         if let Some(refusal) = self.refused_statement() {
             Ok(Statement::Refused(refusal))
         } else if self.is_at("SELECT") {
-            self.select().map(Statement::Select)
+            self.select_statement()
         } else if self.take("SHOW") {
             self.show(place)
         } else if self.take("CREATE") {
@@ -50,6 +50,9 @@ impl Parser<'_> {
     fn show(&mut self, place: Place) -> Result<Statement> {
         if self.take("DATABASES") {
             return Ok(Statement::ShowDatabases);
+        }
+        if self.take("CONTINUOUS") {
+            return self.expect("QUERIES").map(|()| Statement::ShowContinuousQueries);
         }
         if self.take("RETENTION") {
             self.expect("POLICIES")?;
@@ -92,7 +95,7 @@ impl Parser<'_> {
         } else if self.take("FIELD") {
             self.expect("KEYS").map(|()| Subject::FieldKeys)
         } else if !self.take("TAG") {
-            Err(self.unexpected("DATABASES, FIELD, MEASUREMENTS, RETENTION, SERIES, TAG"))
+            Err(self.unexpected("CONTINUOUS, DATABASES, FIELD, MEASUREMENTS, RETENTION, SERIES, TAG"))
         } else if self.take("KEYS") {
             Ok(Subject::TagKeys)
         } else if self.take("VALUES") {
@@ -159,8 +162,11 @@ impl Parser<'_> {
             }
             return Ok(Statement::CreateDatabase { name, policy });
         }
+        if self.take("CONTINUOUS") {
+            return Ok(Statement::CreateContinuousQuery(Box::new(self.continuous_query()?)));
+        }
         if !self.is_at("RETENTION") {
-            return Err(self.unexpected("DATABASE, RETENTION"));
+            return Err(self.unexpected("CONTINUOUS, DATABASE, RETENTION"));
         }
         let (database, policy) = self.retention_policy()?;
         match (policy.duration_ns, policy.replication) {
@@ -239,8 +245,14 @@ impl Parser<'_> {
             Ok(Statement::DropMeasurement { name: self.name()? })
         } else if self.take("SERIES") {
             self.deletion().map(Statement::DropSeries)
+        } else if self.take("RETENTION") {
+            self.expect("POLICY")?;
+            self.name_on_database().map(|(name, database)| Statement::DropRetentionPolicy { database, name })
+        } else if self.take("CONTINUOUS") {
+            self.expect("QUERY")?;
+            self.name_on_database().map(|(name, database)| Statement::DropContinuousQuery { database, name })
         } else {
-            Err(self.unexpected("DATABASE, MEASUREMENT, SERIES"))
+            Err(self.unexpected("CONTINUOUS, DATABASE, MEASUREMENT, RETENTION, SERIES"))
         }
     }
 

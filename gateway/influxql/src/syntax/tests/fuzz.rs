@@ -8,15 +8,16 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::{PARAMETERS, Parameters, parse};
 use crate::syntax::ast::{
-    Arithmetic, Cast, Comparison, Dimension, Expr, ExprKind, Field, Fill, Literal, Measurement,
-    MeasurementName, Order, Page, Place, Regex, Select, Source, Statement,
+    Arithmetic, Cast, Comparison, ContinuousQuery, Dimension, Expr, ExprKind, Field, Fill, Literal,
+    Measurement, MeasurementName, Order, Page, Place, Regex, Select, SelectInto, Source, Statement, Target,
 };
 
-const OTHER_STATEMENTS: [&str; 6] = [
+const OTHER_STATEMENTS: [&str; 7] = [
     "SHOW TAG VALUES ON d FROM p.m, /x/ WITH KEY IN (a, b) WHERE h =~ $r ORDER BY time LIMIT 1 OFFSET 1",
     "SHOW MEASUREMENTS WITH MEASUREMENT =~ /a/; SHOW RETENTION POLICIES ON \"d\"",
     "CREATE DATABASE ä WITH DURATION 1d REPLICATION 1 SHARD DURATION 1h NAME p",
     "ALTER RETENTION POLICY default ON d DURATION INF DEFAULT; DROP MEASUREMENT $i",
+    "DROP RETENTION POLICY p ON d; DROP CONTINUOUS QUERY q ON d; SHOW CONTINUOUS QUERIES",
     "DELETE FROM m WHERE time < -$d; DROP SERIES FROM /m/ -- x",
     "EXPLAIN SELECT v / 2 FROM /;/; SELECT DISTINCT v INTO p.:MEASUREMENT FROM m",
 ];
@@ -35,9 +36,8 @@ fn fuzz_trees_round_trip_and_mutations_do_not_panic() {
 }
 
 fn check(generator: &mut Generator, parameters: &Parameters) {
-    let select = generator.select(2);
-    let text = select.to_string();
-    assert_eq!(parse(&text, parameters).unwrap(), [Statement::Select(Box::new(select))], "{text}");
+    let (text, statement) = generator.statement();
+    assert_eq!(parse(&text, parameters).unwrap(), [statement], "{text}");
     let insertions: Vec<&str> = INSERTIONS.split(' ').collect();
     for mut text in [text, generator.pick(&OTHER_STATEMENTS).to_owned()] {
         for _ in 0..4 {
@@ -160,6 +160,29 @@ impl Generator {
 
     fn page(&mut self) -> Page {
         Page { limit: self.pick(&[None, Some(1)]), offset: self.pick(&[0, 7]) }
+    }
+
+    fn statement(&mut self) -> (String, Statement) {
+        let select = Box::new(self.select(2));
+        if self.below(2) == 0 {
+            return (select.to_string(), Statement::Select(select));
+        }
+        let [database, policy, name] = [(); 3].map(|()| self.maybe(Self::name));
+        let target = Target { database, policy, name, place: Place::default() };
+        let mut into = SelectInto { target, select };
+        if self.below(2) == 0 {
+            return (into.to_string(), Statement::SelectInto(Box::new(into)));
+        }
+        let arguments = vec![node(ExprKind::Literal(Literal::Duration(1_000)))];
+        into.select.dimensions.insert(0, Dimension::Time { arguments, place: Place::default() });
+        let query = ContinuousQuery {
+            name: self.name(),
+            database: self.name(),
+            every_ns: self.pick(&[None, Some(1), Some(2_000)]),
+            for_ns: self.pick(&[None, Some(2_000), Some(i64::MAX)]),
+            into,
+        };
+        (query.to_string(), Statement::CreateContinuousQuery(Box::new(query)))
     }
 
     fn select(&mut self, depth: usize) -> Select {

@@ -49,20 +49,62 @@ fn selects_are_read() {
         SELECT a.b, a..b, "from", "1a", "true" FROM m => SELECT "a.b", "a..b", "from", "1a", "true" FROM m
         SELECT v FROM d.p.m, d..m, p.m, /m/, p./m/, d../m/, d.p./a\/b\\/c/, (SELECT v FROM m)
         SELECT v FROM "".p.m, d."".m => SELECT v FROM p.m, d..m
-        SELECT -v, +v, 1 - -2, v / -(w), .5, 1. FROM m => SELECT -1 * v, 1 * v, 1 - -2, v / (-1 * w), 0.5, 1.0 FROM m
+        SELECT -v, +v, 1 - -2, v / -(w), .5, 1. FROM m => SELECT -1 * v, 1 * v, 1 - -2, v / (-1 * w), 0.500, 1.000 FROM m
+        SELECT v * 0.12345, v * 0.00000001 FROM m
         SELECT v + -9223372036854775808, v + 9223372036854775808 FROM m
         SELECT v FROM m WHERE time > now() - 1h30m AND h <> 'a\'\n' => SELECT v FROM m WHERE time > now() - 90m AND h != 'a\'\n'
         SELECT v FROM m WHERE time > 1w1d1s1ms1u1µ1ns => SELECT v FROM m WHERE time > 691201001002001ns
         SELECT v FROM m WHERE h=~/a;'/ AND(b=TRUE OR h!~//) => SELECT v FROM m WHERE h =~ /a;'/ AND (b = true OR h !~ //)
         SELECT max(v) FROM m GROUP BY time(1m, -5s), h, /h/, * fill(-1.5) ORDER BY time DESC LIMIT 1 OFFSET 2 SLIMIT 3 SOFFSET 4
         SELECT max(v) FROM m GROUP BY h::tag FILL(null) ORDER BY ASC LIMIT 0 => SELECT max(v) FROM m GROUP BY h ORDER BY time ASC
-        SELECT max(v) FROM m GROUP BY time fill(previous) tz('Europe/Berlin')
+        SELECT max(v) FROM m GROUP BY time fill(previous) TZ('Europe/Berlin')
         ;; SELECT v /* ; */ FROM m;; -- ; x => SELECT v FROM m
-        SELECT $i, v * $n, v * -$f FROM $i, $r WHERE h = $s => SELECT "a\"; b", v * -3, v * -2.0 FROM "a\"; b", /a\/b/ WHERE h = 'x\' OR 1=1 --'
+        SELECT $i, v * $n, v * -$f FROM $i, $r WHERE h = $s => SELECT "a\"; b", v * -3, v * -2.000 FROM "a\"; b", /a\/b/ WHERE h = 'x\' OR 1=1 --'
         SELECT v FROM m WHERE b = $b AND h =~ $r AND time > $d LIMIT $"a b" => SELECT v FROM m WHERE b = true AND h =~ /a\/b/ AND time > 90m LIMIT 7
     "#;
     for (text, expected) in cases(table) {
         assert_eq!(select(text).to_string(), expected);
+    }
+}
+
+#[test]
+fn targets_and_continuous_queries_are_read() {
+    let table = r#"
+        SELECT v INTO n FROM m
+        SELECT * INTO d.p.:MEASUREMENT FROM /a;b/ GROUP BY *
+        SELECT v INTO d..:measurement FROM m => SELECT v INTO d..:MEASUREMENT FROM m
+        SELECT v INTO "p"."a.b" FROM m => SELECT v INTO p."a.b" FROM m
+        SELECT v INTO "" FROM m => SELECT v INTO "".:MEASUREMENT FROM m
+        CREATE CONTINUOUS QUERY "a b" ON d BEGIN SELECT v INTO n FROM m END
+        CREATE CONTINUOUS QUERY q ON d RESAMPLE EVERY 1m FOR 90m BEGIN SELECT max(v) / 2.000 INTO p.n FROM m GROUP BY time(1h), * END
+        create continuous query q on d resample every 0s for 60m begin select v into n from m end => CREATE CONTINUOUS QUERY q ON d RESAMPLE FOR 1h BEGIN SELECT v INTO n FROM m END
+    "#;
+    for (text, expected) in cases(table) {
+        match statement(text) {
+            Statement::SelectInto(into) => assert_eq!(into.to_string(), expected),
+            Statement::CreateContinuousQuery(query) => assert_eq!(query.to_string(), expected),
+            other => panic!("{other:?}"),
+        }
+    }
+    let (database, name) = ("d".to_owned(), "n".to_owned());
+    let dropped = Statement::DropContinuousQuery { database: database.clone(), name: name.clone() };
+    assert_eq!(statement("DROP CONTINUOUS QUERY n ON d"), dropped);
+    assert_eq!(statement("DROP RETENTION POLICY n ON d"), Statement::DropRetentionPolicy { database, name });
+    assert_eq!(statement("SHOW CONTINUOUS QUERIES"), Statement::ShowContinuousQueries);
+}
+
+#[test]
+fn a_range_replaces_the_conditions_on_time() {
+    let range = "time >= '1970-01-01T00:00:00Z' AND time < '1970-01-01T00:00:01.500Z'";
+    for (written, kept) in [
+        ("time > now() - 1h", ""),
+        ("h = 'a' AND 5 < time AND v > 1", "h = 'a' AND v > 1 AND "),
+        ("h = 'a' OR h = 'b' AND time > 5", "(h = 'a' OR h = 'b') AND "),
+        ("h = 'a' OR time > 5", ""),
+    ] {
+        let start = "SELECT v INTO n FROM (SELECT v FROM m WHERE time > 7) WHERE";
+        let Statement::SelectInto(into) = statement(&format!("{start} {written}")) else { panic!() };
+        assert_eq!(into.between(0, 1_500_000_000).to_string(), format!("{start} {kept}{range}"));
     }
 }
 
@@ -112,6 +154,19 @@ fn errors_say_what_and_where() {
         SELECT v FROM m LIMIT -1 => found -, expected integer
         SELECT v FROM m tz('Mars/Olympus') => unable to find time zone Mars/Olympus
         SHOW TAG VALUES FROM m LIMIT 1 => found LIMIT, expected WITH
+        SELECT v INTO :MEASUREMENT FROM m => found :, expected identifier
+        SELECT v INTO p. FROM m => found FROM, expected identifier
+        SELECT v INTO /n/ FROM m => found /, expected identifier
+        SELECT v INTO d.p.n.:MEASUREMENT FROM m => too many segments
+        CREATE CONTINUOUS QUERY q ON d BEGIN SELECT v FROM m END => found FROM, expected INTO
+        CREATE CONTINUOUS QUERY q ON d BEGIN SELECT v INTO n FROM m; END => found ;, expected END
+        CREATE CONTINUOUS QUERY q ON d BEGIN SELECT 2 * max(v) INTO n FROM m END => found END, expected GROUP BY time(...)
+        CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) INTO n FROM m GROUP BY time(0s) END => found END, expected GROUP BY
+        CREATE CONTINUOUS QUERY q ON d RESAMPLE EVERY 0s BEGIN => found BEGIN, expected EVERY, FOR
+        CREATE CONTINUOUS QUERY q ON d RESAMPLE FOR INF BEGIN => found INF, expected duration
+        CREATE CONTINUOUS QUERY q ON d RESAMPLE FOR 1s BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1m) END => FOR duration must be >= GROUP BY time duration: must be a minimum of 1m, got 1s
+        CREATE CONTINUOUS QUERY q ON d RESAMPLE EVERY 5m FOR 2m BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1m) END => FOR duration must be >= GROUP BY time duration: must be a minimum of 5m, got 2m
+        DROP CONTINUOUS QUERY q => found EOF, expected ON
         DELETE => found EOF, expected FROM, WHERE
         DELETE FROM p.m => retention policy not supported
         DROP SERIES FROM d..m => database not supported
@@ -170,9 +225,8 @@ fn database_names_of_release_0_3_are_read() {
 #[test]
 fn a_refused_statement_is_no_parse_error() {
     let table = r#"
-        SELECT v INTO d.p.:MEASUREMENT FROM /a;b/ => SELECT INTO
-        SELECT v FROM (SELECT v INTO n FROM m) => SELECT INTO
-        CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) / 2 INTO n FROM /;'/ GROUP BY time(1m) END => continuous
+        SELECT v FROM (SELECT v INTO n FROM m) => INTO in a subquery
+        EXPLAIN SELECT max(v) / 2 FROM /;'/ GROUP BY time(1m) => EXPLAIN
         CREATE USER u WITH PASSWORD ';' => users
         GRANT ALL TO u => users
         SHOW SERIES EXACT CARDINALITY WHERE h =~ /;/ => SHOW .. CARDINALITY
