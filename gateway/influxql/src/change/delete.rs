@@ -40,17 +40,27 @@ pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()>
     }
     for measurement in &measurements {
         let filter = condition.resolve(&measurement.schema(), cx)?;
-        let tables = source::tables(cx, measurement, &filter, &[]).await?;
-        for chunk in tables.list.chunks(TABLES_PER_STATEMENT) {
-            let mut drops = Vec::with_capacity(chunk.len());
-            for table in chunk {
-                let name = ObjectName::new(Some(&measurement.database.name), &table.name);
-                drops.push(DropTable { if_exists: true, name, cascades: false });
-            }
-            execute(cx, Statement::DropTables(drops)).await?;
-        }
-        tokio::task::yield_now().await;
+        drop_tables(cx, measurement, source::tables(cx, measurement, &filter, &[]).await?).await?;
     }
+    Ok(())
+}
+
+/// Drops the child tables in the measurement's retention policy.
+pub(super) async fn drop_all_series(cx: &Context, measurement: &Measurement) -> Result<()> {
+    let filter = Where::split(None, cx.now_ns, Zone::UTC)?.resolve(&measurement.schema(), cx)?;
+    drop_tables(cx, measurement, source::tables(cx, measurement, &filter, &[]).await?).await
+}
+
+async fn drop_tables(cx: &Context, measurement: &Measurement, tables: source::Tables) -> Result<()> {
+    for chunk in tables.list.chunks(TABLES_PER_STATEMENT) {
+        let mut drops = Vec::with_capacity(chunk.len());
+        for table in chunk {
+            let name = ObjectName::new(Some(&measurement.database.name), &table.name);
+            drops.push(DropTable { if_exists: true, name, cascades: false });
+        }
+        execute(cx, Statement::DropTables(drops)).await?;
+    }
+    tokio::task::yield_now().await;
     Ok(())
 }
 

@@ -1,12 +1,17 @@
 //! The statements that change something. Each runs as statements of the dialect, with their privileges and guards.
 
+mod database;
 mod delete;
+mod duration;
+mod level_11;
 mod retention;
+
+use std::sync::Arc;
 
 use engine::Outcome;
 use futures::future::BoxFuture;
-use model::{Code, Result, Zone, invariant};
-use query::ast::Statement as DialectStatement;
+use model::{DatabaseInfo, Result, Zone, invariant};
+use query::ast::{Show, ShowTableKind, Statement as DialectStatement};
 
 use crate::context::Context;
 use crate::syntax::ast::Statement;
@@ -14,26 +19,19 @@ use crate::syntax::ast::Statement;
 /// Runs a CREATE, ALTER, DELETE or DROP statement.
 pub(crate) fn run<'a>(cx: &'a Context, statement: &'a Statement) -> BoxFuture<'a, Result<()>> {
     match statement {
-        Statement::CreateDatabase { name, policy } => Box::pin(retention::create_database(cx, name, policy)),
+        Statement::CreateDatabase { name, policy } => Box::pin(database::create(cx, name, policy)),
         Statement::CreateRetentionPolicy { database, policy } => {
-            Box::pin(retention::create_policy(cx, database, policy))
+            Box::pin(retention::create(cx, database, policy))
         }
         Statement::AlterRetentionPolicy { database, policy } => {
-            Box::pin(retention::alter_policy(cx, database, policy))
+            Box::pin(retention::alter(cx, database, policy))
         }
-        Statement::DropDatabase { name } => Box::pin(drop_database(cx, name)),
+        Statement::DropRetentionPolicy { database, name } => Box::pin(retention::drop(cx, database, name)),
+        Statement::DropDatabase { name } => Box::pin(database::drop(cx, name)),
         Statement::DropMeasurement { name } => Box::pin(delete::drop_measurement(cx, name)),
         Statement::DropSeries(deletion) => Box::pin(delete::drop_series(cx, deletion)),
         Statement::Delete(deletion) => Box::pin(delete::delete(cx, deletion)),
         _ => Box::pin(async { Err(invariant::broken("the statement changes something")) }),
-    }
-}
-
-/// IF EXISTS alone would report success for a database that the user does not see, and leave it.
-async fn drop_database(cx: &Context, name: &str) -> Result<()> {
-    match retention::owned(cx, name) {
-        Err(error) if error.code() != Code::DatabaseNotExist => Err(error),
-        _ => execute(cx, DialectStatement::DropDatabase { if_exists: true, name: name.to_owned() }).await,
     }
 }
 
@@ -43,4 +41,26 @@ async fn execute(cx: &Context, statement: DialectStatement) -> Result<()> {
         note.lines().for_each(|line| cx.warn(line.to_owned()));
     }
     Ok(())
+}
+
+/// Fails unless the user may alter and drop the database.
+fn owned(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
+    let metadata = cx.engine.metadata();
+    let privileges = metadata.privileges(&cx.session.user);
+    let database = privileges.database(database)?;
+    privileges.require_owner(&database.creator)?;
+    Ok(Arc::clone(&database.info))
+}
+
+/// InfluxQL does not read them, but they expire with the untagged policy.
+async fn has_normal_tables(cx: &Context, database: &str) -> Result<bool> {
+    let show =
+        Show::Tables { kind: Some(ShowTableKind::Normal), database: Some(database.to_owned()), like: None };
+    let mut rows = cx.query(DialectStatement::Show(show), Zone::UTC).await?;
+    while let Some(batch) = rows.query.next().await {
+        if batch?.num_rows() > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -1,315 +1,235 @@
-//! CREATE DATABASE, and the statements on retention policies.
-//!
-//! A database has one KEEP, which is the duration of its default policy. The points of other policies have a tag,
-//! and expire with the rest. No statement here removes points that InfluxDB would keep.
+//! CREATE, ALTER and DROP RETENTION POLICY. Only ALTER shortens what existing points keep.
 
-use std::sync::Arc;
-
-use gateway_http::agent;
 use ingest::stored_policy;
-use model::invariant::{self, Invariant as _};
-use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, Zone, minutes_text};
-use query::ast::{Show, ShowTableKind, Statement};
+use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Feature, Result, RetentionPolicy};
+use query::ast::Statement;
 
-use super::execute;
+use super::duration::{self, alter_hint, asked_minutes, granted_minutes, keep_minutes};
+use super::{delete, execute, has_normal_tables, level_11, owned};
 use crate::context::Context;
 use crate::source;
+use crate::syntax::Name;
 use crate::syntax::ast::Policy;
 
-const MINUTE_NS: u64 = 60_000_000_000;
-const HOUR_MINUTES: u64 = 60;
-const DAY_MINUTES: u64 = 24 * HOUR_MINUTES;
-/// KEEP spans at least this many times DURATION.
-const DURATIONS_PER_KEEP_MIN: u64 = 3;
-const DURATION_MINUTES_MAX: u64 = 3_650 * DAY_MINUTES;
-
-const ONE_POLICY: &str = "a database has one duration: set it with ALTER RETENTION POLICY of its default policy, and \
-                          create another database for each further one";
-const RENAME: &str = "ALTER DATABASE .. DEFAULT_POLICY in SQL renames the default policy, which keeps its points and \
-                      gains those that were written to the new name";
-
-/// Never changes a database that exists. As in InfluxDB, the policy must then be its default one. `influx -import` names
-/// each policy of an export: it prints the conflicts, and goes on.
-pub(super) async fn create_database(cx: &Context, name: &str, policy: &Policy) -> Result<()> {
-    if name.contains('.') {
-        return Err(Error::with(Code::InvalidIdentifier, name).hint(
-            "a database name cannot contain a dot: use _ in its place, also in the programs that write",
-        ));
-    }
-    let mut statement = agent::create_database(name.to_owned(), cx.engine.default_replicas())?;
-    let Statement::CreateDatabase { options, .. } = &mut statement else {
-        return Err(invariant::broken("an agent's database is created by CREATE DATABASE"));
-    };
-    let (asked, default) = (asked_minutes(policy)?, name_of(policy));
-    set_retention(options, asked, policy.shard_duration_ns);
-    DatabaseChange::DefaultPolicy(default.to_owned()).apply(options);
-    execute(cx, statement).await?;
-    if let Some(warning) = agent::warn_if_unreplicated(&cx.engine, name) {
-        cx.warn(warning);
-    }
-    if *policy == Policy::default() {
-        return Ok(());
-    }
-    let (database, message) = (find(cx, name)?, "retention policy conflicts with an existing policy");
-    if default != database.options.default_policy_name() {
-        return Err(conflict(message, &database).hint(other_policy_hint(&database.options, default)));
-    }
-    if asked.is_some_and(|asked| !has_keep(&database.options, asked)) {
-        return Err(conflict(message, &database).hint(ONE_POLICY));
-    }
-    warn_of_differences(cx, &database, policy, asked);
-    Ok(())
-}
-
-/// Says where writes to `name` go. It does not suggest a rename, which would mix the policies of a loaded export.
-fn other_policy_hint(options: &DatabaseOptions, name: &str) -> String {
-    let default = options.default_policy_name();
-    if stored_policy(options, name).is_empty() {
-        return format!(
-            "writes to {name} go into {default}, and replace its points of the same series and time; if they are two \
-             policies, load the points into a new database, with another name for {name}"
-        );
-    }
-    format!(
-        "writes to {name} need no CREATE, but queries that name no policy read {default}; if they must read {name}, \
-         load the points into a database that was first created WITH NAME {name}"
-    )
-}
-
-/// Only a new default policy is accepted. InfluxDB leaves the points of the old one under their name and duration. So the
-/// default policy must be empty, and KEEP may become shorter only while the database is empty.
-pub(super) async fn create_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let (database, name) = (owned(cx, database)?, name_of(policy));
-    let asked = asked_minutes(policy)?.invariant("a new policy has a duration")?;
-    if policy.name.as_deref() == Some("") {
+/// A policy that no statement has defined yet takes this definition, although writes may have begun it.
+pub(super) async fn create(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
+    let (database, name) = (owned(cx, database)?, policy.name.as_deref().unwrap_or_default());
+    let (options, asked) = (&database.options, asked_minutes(policy)?);
+    if name.is_empty() {
         return Err(Error::text(Code::InvalidDatabaseOption, "invalid name").hint("give the policy a name"));
     }
+    if !stores_policies(cx) {
+        return apply(cx, &database, name, policy, level_11::create(cx, &database, name, policy).await?)
+            .await;
+    }
+    let kept = options.policy_keep_minutes(name);
+    let granted = asked.map_or(kept, |asked| granted_minutes(options, asked));
+    let keeps_longer = granted < kept && has_points(cx, &database, name).await?;
+    if options.policies.get(name).is_some_and(|stored| *stored != RetentionPolicy::new(name)) {
+        if granted != kept && !keeps_longer {
+            let error = duration::conflict("retention policy already exists", &database, name);
+            return Err(error.hint(alter_hint(&database, name, granted)));
+        }
+        if policy.default && name != options.default_policy_name() {
+            return Err(other_default(&database, name));
+        }
+        return apply(cx, &database, name, policy, Vec::new()).await;
+    }
+    let defined = if keeps_longer { RetentionPolicy::new(name) } else { duration::defined(name, policy) };
+    let changes = changes(cx, &database, defined, policy).await?;
+    apply(cx, &database, name, policy, changes).await
+}
+
+pub(super) async fn alter(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
+    let (database, name) = (owned(cx, database)?, policy.name.as_deref().unwrap_or_default());
+    let (options, asked) = (&database.options, asked_minutes(policy)?);
+    let name = match stored_policy(options, name) {
+        "" => options.untagged_policy_name(),
+        name => name,
+    };
+    let known = match options.policies.get(name) {
+        Some(stored) => Some(stored.clone()),
+        None => source::listed_policies(cx, &database.name).await?.into_iter().find(|it| it.name == name),
+    };
+    let Some(mut altered) = known else {
+        return Err(Error::text(Code::InvalidDatabaseOption, format!("retention policy not found: {name}"))
+            .hint("SHOW RETENTION POLICIES lists the others"));
+    };
+    if !stores_policies(cx) {
+        return apply(cx, &database, name, policy, level_11::alter(cx, &database, name, policy).await?).await;
+    }
+    if asked.is_some() {
+        altered.duration_ns = duration::defined(name, policy).duration_ns;
+    }
+    if policy.shard_duration_ns.is_some() || altered.shard_duration_ns == 0 {
+        altered.shard_duration_ns = duration::altered_shard_ns(options, name, policy);
+    }
+    altered.replication = policy.replication.unwrap_or(altered.replication);
+    let changes = changes(cx, &database, altered, policy).await?;
+    apply(cx, &database, name, policy, changes).await
+}
+
+/// Drops the series first, so that a statement that failed halfway can be repeated.
+pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()> {
+    let database = match owned(cx, database) {
+        Err(error) if error.code() == Code::DatabaseNotExist => return Ok(()),
+        found => found?,
+    };
+    cx.engine.metadata().level().require(Feature::RetentionPolicies)?;
+    // No policy has this name, and in `_rp` it would mean the untagged one.
+    if name.is_empty() {
+        return Ok(());
+    }
+    for measurement in source::in_stored_policy(cx, &database.name, tag_of(&database.options, name))? {
+        delete::drop_all_series(cx, &measurement).await?;
+    }
+    let mut changes = vec![DatabaseChange::DropPolicy(name.to_owned())];
+    // As in InfluxDB, no other policy gets the writes that name none.
     if name == database.options.default_policy_name() {
-        if !has_keep(&database.options, asked) {
-            return Err(conflict("retention policy already exists", &database).hint(ONE_POLICY));
-        }
-        return alter(cx, &database, policy, Some(asked), Vec::new()).await;
+        changes.push(DatabaseChange::UsePolicy(name.to_owned()));
     }
-    if !policy.default {
-        return Err(Error::not_supported("a second retention policy").hint(ONE_POLICY));
-    }
-    if source::has_points(cx, &database.name, "").await?
-        || source::has_points(cx, &database.name, name).await?
-    {
-        return Err(Error::not_supported(
-            "changing the default retention policy while the old or the new one has points",
-        )
-        .hint(RENAME));
-    }
-    if shortens(&database.options, asked) && has_tables(cx, &database.name).await? {
-        return Err(Error::not_supported("a shorter default retention policy for a database with tables").hint(
-            "create it with DURATION INF; ALTER RETENTION POLICY then sets the duration, and removes older points",
-        ));
-    }
-    alter(cx, &database, policy, Some(asked), vec![DatabaseChange::DefaultPolicy(name.to_owned())]).await
+    change(cx, &database, changes).await
 }
 
-pub(super) async fn alter_policy(cx: &Context, database: &str, policy: &Policy) -> Result<()> {
-    let (database, name) = (owned(cx, database)?, name_of(policy));
-    let default = database.options.default_policy_name();
-    if !stored_policy(&database.options, name).is_empty() {
-        let error = if source::policies(cx, &database.name).await?.contains(name) {
-            Error::not_supported("changing a retention policy that is not the default one")
-        } else {
-            Error::text(Code::InvalidDatabaseOption, format!("retention policy not found: {name}"))
-        };
-        let hint = if policy.default { RENAME } else { ONE_POLICY };
-        return Err(error.about(format_args!("default_policy={default}")).hint(hint));
-    }
-    let asked = asked_minutes(policy)?;
-    if asked.is_some_and(|asked| shortens(&database.options, asked)) {
-        let mut others = source::policies(cx, &database.name).await?;
-        others.remove(default);
-        if !others.is_empty() {
-            return Err(Error::not_supported("a shorter duration, which would also apply to the policies")
-                .naming(others.iter().map(String::as_str))
-                .hint("to shorten it for all of them, run ALTER DATABASE .. KEEP in SQL"));
-        }
-    }
-    if policy.shard_duration_ns.is_some() {
-        cx.warn("SHARD DURATION is not changed: only CREATE DATABASE sets it".to_owned());
-    }
-    alter(cx, &database, policy, asked, Vec::new()).await
-}
-
-/// Sets KEEP, and makes the other `changes` in the same statement.
-async fn alter(
+/// The changes that store `policy`.
+async fn changes(
     cx: &Context,
     database: &DatabaseInfo,
-    policy: &Policy,
-    asked: Option<u64>,
-    mut changes: Vec<DatabaseChange>,
-) -> Result<()> {
-    if let Some(asked) = asked.filter(|asked| !has_keep(&database.options, *asked)) {
-        changes.push(DatabaseChange::KeepMinutes([keep_minutes(&database.options, asked); 3]));
-    }
-    if !changes.is_empty() {
-        match execute(cx, Statement::AlterDatabase { name: database.name.clone(), changes }).await {
-            Err(error) if error.code() != Code::OptionsNotChanged => return Err(error),
-            _ => {}
+    mut policy: RetentionPolicy,
+    statement: &Policy,
+) -> Result<Vec<DatabaseChange>> {
+    let (options, name) = (&database.options, policy.name.clone());
+    let mut changes = Vec::new();
+    if name == options.untagged_policy_name() {
+        // The duration of a database's only policy is its KEEP, so that SQL shows it and can change it.
+        if let Some(asked) = policy.minutes().filter(|_| statement.duration_ns.is_some())
+            && options.policies.list.iter().all(|stored| stored.name == name)
+            && source::policies(cx, &database.name).await?.iter().all(|other| *other == name)
+        {
+            let keep = keep_minutes(options, asked);
+            changes
+                .extend((keep != options.keep_minutes[2]).then_some(DatabaseChange::KeepMinutes([keep; 3])));
+            policy.duration_ns.take_if(|_| keep == granted_minutes(options, asked));
         }
+    } else if statement.default && can_become_untagged(cx, database, &name, policy.minutes()).await? {
+        changes = untag(options, &name);
     }
-    warn_of_differences(cx, database, policy, asked);
-    Ok(())
+    changes.push(DatabaseChange::SetPolicy(policy));
+    changes.extend(statement.default.then_some(DatabaseChange::UsePolicy(name)));
+    Ok(changes)
 }
 
-fn warn_of_differences(cx: &Context, database: &DatabaseInfo, policy: &Policy, asked: Option<u64>) {
+/// The other protocols write without `_rp`. While no point would change its policy, a new default policy gets their rows.
+async fn can_become_untagged(
+    cx: &Context,
+    database: &DatabaseInfo,
+    name: &str,
+    minutes: Option<u64>,
+) -> Result<bool> {
     let options = &database.options;
-    if let Some(asked) = asked.filter(|asked| keep_minutes(options, *asked) > *asked) {
-        let text = format!(
-            "points are kept for {}, not {}: that is at least a day and three times the shard duration, which only \
-             CREATE DATABASE .. WITH DURATION sets",
-            minutes_text(keep_minutes(options, asked)),
-            minutes_text(asked)
-        );
-        // Most programs do not show the warnings of a result.
-        tracing::warn!(database = database.name.as_str(), "{text}");
-        cx.warn(text);
-    }
-    if policy.replication.is_some_and(|replication| replication > u32::from(options.replica)) {
-        cx.warn("REPLICATION has no effect: run ALTER DATABASE .. REPLICA in SQL".to_owned());
-    }
+    let shortens =
+        minutes.is_some_and(|asked| granted_minutes(options, asked) < options.policy_keep_minutes(""));
+    Ok(!(source::has_points(cx, &database.name, "").await?
+        || source::has_points(cx, &database.name, name).await?
+        || (shortens && has_normal_tables(cx, &database.name).await?)))
 }
 
-fn find(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
-    let metadata = cx.engine.metadata();
-    let database = metadata.privileges(&cx.session.user).database(database)?;
-    Ok(Arc::clone(&database.info))
-}
-
-/// Like [`find`], and fails unless the user may alter and drop the database.
-pub(super) fn owned(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
-    let metadata = cx.engine.metadata();
-    let privileges = metadata.privileges(&cx.session.user);
-    let database = privileges.database(database)?;
-    privileges.require_owner(&database.creator)?;
-    Ok(Arc::clone(&database.info))
-}
-
-async fn has_tables(cx: &Context, database: &str) -> Result<bool> {
-    if cx.engine.readable_database(&cx.session, database)?.stables.keys().next().is_some() {
-        return Ok(true);
+/// Makes the policy `name` the untagged one. That renames the old one, so all are then stored again, in their order.
+fn untag(options: &DatabaseOptions, name: &str) -> Vec<DatabaseChange> {
+    let mut all = source::stored_policies(options);
+    if all.iter().all(|stored| stored.name != name) {
+        all.push(RetentionPolicy::new(name));
     }
-    let show =
-        Show::Tables { kind: Some(ShowTableKind::Normal), database: Some(database.to_owned()), like: None };
-    let mut rows = cx.query(Statement::Show(show), Zone::UTC).await?;
-    while let Some(batch) = rows.query.next().await {
-        if batch?.num_rows() > 0 {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let again =
+        |it: RetentionPolicy| [DatabaseChange::DropPolicy(it.name.clone()), DatabaseChange::SetPolicy(it)];
+    [DatabaseChange::DefaultPolicy(name.to_owned())]
+        .into_iter()
+        .chain(all.into_iter().flat_map(again))
+        .collect()
 }
 
-fn conflict(message: &str, database: &DatabaseInfo) -> Error {
-    let [.., keep] = database.options.keep_minutes;
+/// Whether a shorter duration of the policy could remove a row.
+pub(super) async fn has_points(cx: &Context, database: &DatabaseInfo, name: &str) -> Result<bool> {
+    let tag = tag_of(&database.options, name);
+    Ok(source::has_points(cx, &database.name, tag).await?
+        || (tag.is_empty() && has_normal_tables(cx, &database.name).await?))
+}
+
+/// The `_rp` of a policy. Unlike in a write or a query, `default` is no alias.
+fn tag_of<'a>(options: &DatabaseOptions, name: &'a str) -> &'a str {
+    if name == options.untagged_policy_name() { "" } else { name }
+}
+
+pub(super) fn stores_policies(cx: &Context) -> bool {
+    cx.engine.metadata().level().has(Feature::RetentionPolicies)
+}
+
+/// The error of a CREATE whose policy is not the default one.
+pub(super) fn other_default(database: &DatabaseInfo, name: &str) -> Error {
     let default = database.options.default_policy_name();
-    Error::text(Code::InvalidDatabaseOption, message)
-        .about(format_args!("default_policy={default} keep={}", minutes_text(keep)))
-}
-
-fn name_of(policy: &Policy) -> &str {
-    policy.name.as_deref().filter(|name| !name.is_empty()).unwrap_or(DatabaseOptions::AUTOGEN)
-}
-
-/// The policy's duration, rounded up. `INF` is `u64::MAX`.
-fn asked_minutes(policy: &Policy) -> Result<Option<u64>> {
-    match policy.duration_ns.map(u64::try_from) {
-        None => Ok(None),
-        Some(Ok(0)) => Ok(Some(u64::MAX)),
-        Some(Ok(ns)) if ns >= HOUR_MINUTES * MINUTE_NS => Ok(Some(ns.div_ceil(MINUTE_NS))),
-        Some(_) => {
-            Err(Error::text(Code::InvalidDatabaseOption, "retention policy duration must be at least 1h0m0s")
-                .hint("write INF to keep all points"))
-        }
-    }
-}
-
-/// The nearest KEEP that the database allows.
-fn keep_minutes(options: &DatabaseOptions, asked: u64) -> u64 {
-    let least = options.duration_minutes.saturating_mul(DURATIONS_PER_KEEP_MIN).max(DAY_MINUTES);
-    asked.max(least).min(options.keep_minutes_max())
-}
-
-fn has_keep(options: &DatabaseOptions, asked: u64) -> bool {
-    keep_minutes(options, asked) == options.keep_minutes[2]
-}
-
-fn shortens(options: &DatabaseOptions, asked: u64) -> bool {
-    keep_minutes(options, asked) < options.keep_minutes[2]
-}
-
-/// Sets KEEP and DURATION of a new database. DURATION follows InfluxDB's shard duration as far as KEEP allows.
-fn set_retention(options: &mut DatabaseOptions, asked: Option<u64>, shard_duration_ns: Option<i64>) {
-    let keep = asked.unwrap_or(u64::MAX).max(DAY_MINUTES);
-    let shard = match shard_duration_ns.and_then(|ns| u64::try_from(ns).ok()).filter(|ns| *ns > 0) {
-        Some(ns) => ns.div_ceil(MINUTE_NS),
-        None if keep < 2 * DAY_MINUTES => HOUR_MINUTES,
-        None if keep < 180 * DAY_MINUTES => DAY_MINUTES,
-        None => 7 * DAY_MINUTES,
+    let hint = if stored_policy(&database.options, name) == stored_policy(&database.options, "") {
+        format!(
+            "writes to {name} go into {default}, and replace its points of the same series and time; to keep them \
+             apart, first run CREATE RETENTION POLICY {} ON {} DURATION INF REPLICATION 1",
+            Name(name),
+            Name(&database.name)
+        )
+    } else {
+        format!(
+            "writes to {name} need no CREATE, but requests that name no policy get {default}; to change that, run \
+             ALTER RETENTION POLICY {} ON {} DEFAULT once the policy exists",
+            Name(name),
+            Name(&database.name)
+        )
     };
-    options.duration_minutes =
-        shard.min(keep / DURATIONS_PER_KEEP_MIN).clamp(HOUR_MINUTES, DURATION_MINUTES_MAX);
-    options.keep_minutes = [keep_minutes(options, keep); 3];
+    duration::conflict(duration::CONFLICT, database, default).hint(hint)
+}
+
+/// Makes the changes, and warns where the result differs from the statement.
+async fn apply(
+    cx: &Context,
+    database: &DatabaseInfo,
+    name: &str,
+    policy: &Policy,
+    changes: Vec<DatabaseChange>,
+) -> Result<()> {
+    change(cx, database, changes).await?;
+    duration::warn_of_differences(cx, &*owned(cx, &database.name)?, name, policy)
+}
+
+async fn change(cx: &Context, database: &DatabaseInfo, changes: Vec<DatabaseChange>) -> Result<()> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    match execute(cx, Statement::AlterDatabase { name: database.name.clone(), changes }).await {
+        Err(error) if error.code() == Code::OptionsNotChanged => Ok(()),
+        result => result,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::Precision;
-
     use super::*;
 
-    const HOUR_NS: i64 = 3_600_000_000_000;
-
-    fn asked(duration_ns: i64) -> Result<Option<u64>> {
-        asked_minutes(&Policy { duration_ns: Some(duration_ns), ..Policy::default() })
-    }
-
-    /// KEEP and DURATION of a new database.
-    fn created(duration_ns: i64, shard_duration_ns: Option<i64>) -> [String; 2] {
-        let mut options = DatabaseOptions { precision: Precision::Ns, ..DatabaseOptions::default() };
-        let asked = asked(duration_ns).unwrap();
-        set_retention(&mut options, asked, shard_duration_ns);
-        options.check_keep().unwrap();
-        assert!(has_keep(&options, asked.unwrap()), "the statement can be repeated");
-        [options.keep_minutes[2], options.duration_minutes].map(minutes_text)
-    }
+    const DAY_NS: u64 = 86_400_000_000_000;
 
     #[test]
-    fn a_new_database_keeps_points_at_least_as_long_as_asked() {
-        assert_eq!(created(0, None), ["106580d", "7d"]);
-        assert_eq!(created(HOUR_NS, None), ["1d", "1h"]);
-        assert_eq!(created(24 * HOUR_NS + 1, None), ["1441m", "1h"]);
-        assert_eq!(created(48 * HOUR_NS, None), ["2d", "16h"]);
-        assert_eq!(created(720 * HOUR_NS, None), ["30d", "1d"]);
-        assert_eq!(created(720 * HOUR_NS, Some(1)), ["30d", "1h"]);
-        assert_eq!(created(720 * HOUR_NS, Some(720 * HOUR_NS)), ["30d", "10d"]);
-        assert_eq!(created(i64::MAX, Some(i64::MAX)), ["106580d", "3650d"]);
-    }
-
-    #[test]
-    fn a_conflict_says_where_the_points_go() {
-        let hint = |name: &str| other_policy_hint(&DatabaseOptions::default(), name);
-        assert!(hint("default").starts_with("writes to default go into autogen"));
-        assert!(hint("year").ends_with("first created WITH NAME year"));
-    }
-
-    #[test]
-    fn a_duration_below_an_hour_is_refused() {
-        assert!(asked(HOUR_NS - 1).is_err());
-        assert!(asked(-HOUR_NS).is_err());
-    }
-
-    #[test]
-    fn an_existing_database_keeps_three_times_its_duration() {
-        let options = DatabaseOptions::default();
-        assert_eq!(keep_minutes(&options, 7 * DAY_MINUTES), 30 * DAY_MINUTES);
-        assert!(shortens(&options, 7 * DAY_MINUTES));
-        assert!(!shortens(&options, u64::MAX));
+    fn a_policy_becomes_the_untagged_one_and_all_keep_their_order_and_duration() {
+        let lasting = |name: &str, days: u64| RetentionPolicy {
+            duration_ns: Some(days * DAY_NS),
+            ..RetentionPolicy::new(name)
+        };
+        let all = [lasting("autogen", 2), lasting("a", 3), lasting("b", 4)];
+        for (count, name) in (0..=all.len()).flat_map(|count| ["a", "b", "c"].map(|name| (count, name))) {
+            let mut options = DatabaseOptions::default();
+            all[..count]
+                .iter()
+                .for_each(|policy| DatabaseChange::SetPolicy(policy.clone()).apply(&mut options));
+            let mut expected = source::stored_policies(&options);
+            expected.extend(options.policies.get(name).is_none().then(|| RetentionPolicy::new(name)));
+            untag(&options, name).iter().for_each(|change| change.apply(&mut options));
+            assert_eq!(options.policies.list, expected, "{name} after {count}");
+            assert_eq!(options.untagged_policy_name(), name);
+        }
     }
 }

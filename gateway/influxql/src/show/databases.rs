@@ -1,6 +1,8 @@
 //! SHOW DATABASES and SHOW RETENTION POLICIES.
 
-use model::{DatabaseOptions, Result};
+use std::sync::Arc;
+
+use model::{DatabaseOptions, Result, RetentionPolicy};
 
 use super::{text, write};
 use crate::context::Context;
@@ -8,6 +10,8 @@ use crate::output::{Output, Series};
 use crate::scalar::Value;
 use crate::source;
 use crate::syntax::ast::Page;
+
+const MINUTE_NS: u64 = 60_000_000_000;
 
 /// The databases that the user sees, by name, as release 0.3.0 lists them.
 pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
@@ -25,33 +29,29 @@ pub(super) async fn names(cx: &Context, output: &mut Output) -> Result<()> {
     write(output, "databases", &["name"], &names, Page::default()).await
 }
 
-/// The default policy, and those that points were written to. All have the options of the database.
 pub(super) async fn policies(cx: &Context, database: Option<&str>, output: &mut Output) -> Result<()> {
-    let scope = cx.engine.read_scope(&cx.session, cx.database_or(database)?)?;
-    let database = scope.database();
-    let default = database.info.options.default_policy_name();
-    let mut named = source::policies(cx, &database.info.name).await?;
-    if named.remove(default) {
-        cx.warn(format!(
-            "the default policy includes series that were written to {default} before it had that name: a point that \
-             was written both with and without the name counts twice"
-        ));
-    }
-    let mut values = Vec::from(policy(default, &database.info.options));
-    values.extend(named.iter().flat_map(|name| policy(name, &database.info.options)));
+    let database = Arc::clone(cx.engine.read_scope(&cx.session, cx.database_or(database)?)?.info());
+    let listed = source::listed_policies(cx, &database.name).await?;
     let columns = ["name", "duration", "shardGroupDuration", "replicaN", "default"];
+    if listed.is_empty() {
+        output.empty_series(Series { name: "", tags: &[], columns: &columns.map(str::to_owned) });
+        return Ok(());
+    }
+    let values = Vec::from_iter(listed.iter().flat_map(|policy| row(policy, &database.options)));
     write(output, "", &columns, &values, Page::default()).await
 }
 
-fn policy(name: &str, options: &DatabaseOptions) -> [Value; 5] {
-    let [.., keep_minutes] = options.keep_minutes;
-    let is_endless = keep_minutes >= options.keep_minutes_max();
+/// The duration is the one that applies. What no statement has given the policy comes from the database.
+fn row(policy: &RetentionPolicy, options: &DatabaseOptions) -> [Value; 5] {
+    let kept = options.policy_keep_minutes(&policy.name);
+    let shard = policy.shard_duration_ns.div_ceil(MINUTE_NS);
+    let replicas = if policy.replication == 0 { options.replica.into() } else { policy.replication };
     [
-        text(name),
-        if is_endless { text("0s") } else { duration(keep_minutes) },
-        duration(options.duration_minutes),
-        Value::Integer(options.replica.into()),
-        Value::Boolean(name == options.default_policy_name()),
+        text(&policy.name),
+        if kept >= options.keep_minutes_max() { text("0s") } else { duration(kept) },
+        duration(if shard == 0 { options.duration_minutes } else { shard }),
+        Value::Integer(replicas.into()),
+        Value::Boolean(policy.name == options.default_policy_name()),
     ]
 }
 
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keep_is_shown_as_the_duration() {
+    fn a_policy_without_a_duration_shows_keep() {
         let mut options = DatabaseOptions {
             keep_minutes: [4_320, 4_320, 43_200],
             duration_minutes: 1_440,
@@ -73,15 +73,8 @@ mod tests {
         };
         let expected =
             [text("autogen"), text("720h0m0s"), text("24h0m0s"), Value::Integer(1), Value::Boolean(true)];
-        assert_eq!(policy("autogen", &options), expected);
+        assert_eq!(row(&RetentionPolicy::new("autogen"), &options), expected);
         options.keep_minutes = [options.keep_minutes_max(); 3];
-        assert_eq!(policy("raw", &options)[1], text("0s"));
-    }
-
-    #[test]
-    fn autogen_is_the_default_policy_only_if_the_database_names_none() {
-        let options = DatabaseOptions { default_policy: Some("year".into()), ..DatabaseOptions::default() };
-        assert_eq!(policy("year", &options)[4], Value::Boolean(true));
-        assert_eq!(policy("autogen", &options)[4], Value::Boolean(false));
+        assert_eq!(row(&RetentionPolicy::new("raw"), &options)[1], text("0s"));
     }
 }

@@ -262,10 +262,10 @@ fn or_null(tag: &ColumnDef, test: sql::Expr) -> sql::Expr {
 
 /// Selects the tables of the measurement's retention policy. `None` if those are all.
 ///
-/// A table has the name of the default policy if it was created before SQL gave the policy that name.
+/// A table has the name of the untagged policy if it was created before SQL gave the policy that name.
 pub(super) fn in_policy(measurement: &Measurement) -> Option<sql::Expr> {
     let (tag, policy) = (measurement.policy_tag()?, measurement.policy.as_deref()?);
-    let default = policy.is_empty().then(|| measurement.database.options.default_policy_name());
+    let default = policy.is_empty().then(|| measurement.database.options.untagged_policy_name());
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(policy).chain(default), false);
     Some(if policy.is_empty() { or_null(tag, named) } else { named })
 }

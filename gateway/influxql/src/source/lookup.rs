@@ -1,4 +1,4 @@
-//! Finds measurements by name or pattern, and the retention policies of their series.
+//! Finds measurements by name or pattern, in a retention policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,10 +12,8 @@ use query::ast::{Expr, Select};
 use super::batches::Batches;
 use super::cells::Cells;
 use super::measurement::{Measurement, Purpose};
-use super::stored::has_rows;
 use super::tree;
 use crate::context::Context;
-use crate::plan::TimeRange;
 use crate::scalar::Regexes as _;
 use crate::syntax::ast::{self, MeasurementName};
 
@@ -43,18 +41,16 @@ pub(crate) fn measurements<'a>(
             let database = cx.database_or(source.database.as_deref().or(database))?;
             let unnamed = is_select.then(|| cx.policy.as_deref().unwrap_or(""));
             let policy = source.policy.as_deref().or(unnamed).map(|name| stored_in(cx, database, name));
-            let found = matching(cx, database, policy, &source.name, purpose)?;
+            let found = matching(cx, database, policy.as_deref(), &source.name, purpose)?;
             tokio::task::coop::consume_budget().await;
-            // A user who may only delete cannot list the policies.
-            if let Some(policy) = policy.filter(|policy| !policy.is_empty())
-                && cx.engine.read_scope(&cx.session, database).is_ok()
-                && checked.insert((database, policy))
+            if let Some(policy) = policy.as_deref().filter(|policy| may_be_missing(cx, database, policy))
+                && checked.insert((database, policy.to_owned()))
             {
                 require_policy(cx, database, policy, &found).await?;
             }
             let copy = if is_select { index } else { 0 };
             for measurement in found {
-                all.insert((measurement.name.clone(), copy, database, policy), measurement);
+                all.insert((measurement.name.clone(), copy, database, policy.clone()), measurement);
             }
             if is_select {
                 check_count(all.len())?;
@@ -79,58 +75,40 @@ pub(crate) fn check_count(count: usize) -> Result<()> {
     Err(Error::with(Code::RequestTooLarge, detail).hint("name fewer measurements in FROM"))
 }
 
-/// The values of `_rp` that the series of a database have.
-pub(crate) async fn policies(cx: &Context, database: &str) -> Result<BTreeSet<String>> {
-    cx.engine.await_metadata().await?;
-    let mut policies = BTreeSet::new();
-    for measurement in in_catalog(cx, database, None, None, Purpose::Show)? {
-        policies.append(&mut policies_of(cx, &measurement, None).await?);
-    }
-    policies.remove("");
-    Ok(policies)
-}
-
-/// Whether a database has a point in a stored policy, which is `''` for the default one.
-pub(crate) async fn has_points(cx: &Context, database: &str, policy: &str) -> Result<bool> {
-    cx.engine.await_metadata().await?;
-    for measurement in in_catalog(cx, database, Some(policy), None, Purpose::Show)? {
-        if has_rows(cx, &measurement, TimeRange::ALL).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 /// Call it when a read has found nothing. A write can start any policy, so the user may take another for the default one.
 pub(super) async fn warn_of_named_policies(cx: &Context, measurement: &Measurement) -> Result<()> {
-    if measurement.policy.as_deref() != Some("") {
+    let options = &measurement.database.options;
+    if measurement.policy.as_deref() != Some("") || options.policies.default.is_some() {
         return Ok(());
     }
-    let policies = policies_of(cx, measurement, Some("")).await?;
-    let default = measurement.database.options.default_policy_name();
-    if !policies.is_empty() && !policies.contains("") && !policies.contains(default) {
+    let mut policies = policies_of(cx, measurement, Some("")).await?;
+    if policies.contains("") || policies.contains(options.untagged_policy_name()) {
+        return Ok(());
+    }
+    policies.retain(|name| options.policies.get(name).is_none());
+    if !policies.is_empty() {
         let names = Vec::from_iter(policies.into_iter().take(NAMED_MAX)).join(", ");
         cx.warn(format!(
             "measurement {} has no series in the default retention policy, only in: {names}; name the policy in \
-             FROM or with the parameter rp, or rename the default one with ALTER DATABASE .. DEFAULT_POLICY in SQL",
+             FROM or with the parameter rp, or run ALTER RETENTION POLICY .. DEFAULT",
             measurement.name
         ));
     }
     Ok(())
 }
 
-/// A series can have two tables in the default policy, if that was given the name of another one.
+/// A series can have two tables in the untagged policy, if that was given the name of another one.
 async fn warn_of_merged_series(cx: &Context, measurement: &Measurement) -> Result<()> {
     let (Some(tag), Some("")) = (measurement.policy_tag(), measurement.policy.as_deref()) else {
         return Ok(());
     };
-    let default = measurement.database.options.default_policy_name();
+    let default = measurement.database.options.untagged_policy_name();
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(default), false);
     if has_table(cx, measurement, named).await?
         && has_table(cx, measurement, tree::is_null(tree::column(tag), false)).await?
     {
         cx.warn(format!(
-            "measurement {} has series that were written to {default} before the default retention policy had that \
+            "measurement {} has series that were written to {default} before DEFAULT_POLICY had that \
              name: a point that was written both with and without the name counts twice; in SQL, the tag _rp tells \
              them apart, and another ALTER DATABASE .. DEFAULT_POLICY separates them",
             measurement.name
@@ -148,9 +126,21 @@ async fn has_table(cx: &Context, measurement: &Measurement, condition: Expr) -> 
 }
 
 /// The `_rp` of a policy. A missing database is left to [`in_catalog`], which checks the user's privileges first.
-fn stored_in<'a>(cx: &Context, database: &str, policy: &'a str) -> &'a str {
+fn stored_in(cx: &Context, database: &str, policy: &str) -> String {
     let metadata = cx.engine.metadata();
-    metadata.catalog().database(database).map_or(policy, |found| stored_policy(&found.info.options, policy))
+    let found = metadata.catalog().database(database);
+    found.map_or(policy, |found| stored_policy(&found.info.options, policy)).to_owned()
+}
+
+/// Whether only its series can show that a policy exists. A user who does not see all series is told of no missing policy.
+fn may_be_missing(cx: &Context, database: &str, policy: &str) -> bool {
+    !policy.is_empty()
+        && cx.engine.read_scope(&cx.session, database).is_ok_and(|scope| {
+            let options = &scope.info().options;
+            !scope.is_restricted()
+                && options.policies.get(policy).is_none()
+                && policy != options.default_policy_name()
+        })
 }
 
 fn matching(
@@ -176,7 +166,7 @@ fn matching(
 }
 
 /// The measurement called `name`, or all, if they can have series in `policy`.
-fn in_catalog(
+pub(super) fn in_catalog(
     cx: &Context,
     database: &str,
     policy: Option<&str>,
@@ -251,14 +241,12 @@ async fn require_policy(cx: &Context, database: &str, policy: &str, likely: &[Me
             return Ok(());
         }
     }
-    Err(Error::text(Code::InvalidParameters, format!("retention policy not found: {policy}")).hint(
-        "no series was written to it, and SHOW RETENTION POLICIES lists the others; if it is the default policy, \
-         set its name with ALTER DATABASE .. DEFAULT_POLICY in SQL",
-    ))
+    Err(Error::text(Code::InvalidParameters, format!("retention policy not found: {policy}"))
+        .hint("create it with CREATE RETENTION POLICY; SHOW RETENTION POLICIES lists the others"))
 }
 
-/// The policies of a measurement's series, with `''` for the default one. The search ends early if it finds `wanted`.
-async fn policies_of(
+/// The policies of a measurement's series, with `''` for the untagged one. The search ends early if it finds `wanted`.
+pub(super) async fn policies_of(
     cx: &Context,
     measurement: &Measurement,
     wanted: Option<&str>,

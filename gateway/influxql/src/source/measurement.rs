@@ -26,7 +26,7 @@ pub(crate) struct Measurement {
     pub name: String,
     pub database: Arc<DatabaseInfo>,
     pub stable: Arc<StableInfo>,
-    /// `None` for all policies, and `''` for the default one.
+    /// `None` for all policies, and `''` for the untagged one.
     pub(super) policy: Option<String>,
 }
 
