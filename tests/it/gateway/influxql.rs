@@ -20,6 +20,12 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn names_and_types() {
+    run("test_names.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn deletes_and_drops() {
     run("test_changes.py");
 }

@@ -7,18 +7,19 @@ use query::ast::{DropTable, ObjectName, Statement};
 
 use super::execute;
 use crate::context::Context;
-use crate::plan::{TimeRange, Where, is_time};
+use crate::plan::{Schema, TimeRange, Where, is_time};
+use crate::scalar::{Filter, Test};
 use crate::source::{self, Measurement, Purpose};
 use crate::syntax::ast::{self, Cast, Comparison, Deletion, Expr, ExprKind, Literal, MeasurementName, Place};
 
 const TABLES_PER_STATEMENT: usize = 1_000;
+const FIELD_REFUSED: &str = "fields not supported in WHERE clause during deletion";
 
 /// Deletes rows, and leaves their tables: dropping one that seems empty could lose a concurrent write outside the time range.
 pub(super) async fn delete(cx: &Context, deletion: &Deletion) -> Result<()> {
-    let (measurements, condition) = prepare(cx, deletion).await?;
+    let Prepared { measurements, filter, time } = prepare(cx, deletion).await?;
     for measurement in &measurements {
-        let filter = condition.resolve(&measurement.schema(), cx)?;
-        for statement in source::deletions(cx, measurement, &filter, condition.time).await? {
+        for statement in source::deletions(cx, measurement, &filter, time).await? {
             execute(cx, statement).await?;
         }
         tokio::task::yield_now().await;
@@ -28,8 +29,8 @@ pub(super) async fn delete(cx: &Context, deletion: &Deletion) -> Result<()> {
 
 /// Drops child tables. Listing them needs READ, so without it only their rows are deleted.
 pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()> {
-    let (measurements, condition) = prepare(cx, deletion).await?;
-    if condition.time != TimeRange::ALL {
+    let Prepared { measurements, filter, time } = prepare(cx, deletion).await?;
+    if time != TimeRange::ALL {
         return Err(Error::text(Code::DeleteWhere, "DROP SERIES doesn't support time in WHERE clause")
             .or_at(deletion.condition.as_ref().map(|condition| condition.place.into()))
             .hint("use DELETE for a time range"));
@@ -39,7 +40,6 @@ pub(super) async fn drop_series(cx: &Context, deletion: &Deletion) -> Result<()>
         return delete(cx, deletion).await;
     }
     for measurement in &measurements {
-        let filter = condition.resolve(&measurement.schema(), cx)?;
         let tables = source::tables(cx, measurement, &filter, &[]).await?;
         for chunk in tables.list.chunks(TABLES_PER_STATEMENT) {
             let mut drops = Vec::with_capacity(chunk.len());
@@ -65,8 +65,15 @@ pub(super) async fn drop_measurement(cx: &Context, name: &str) -> Result<()> {
     Ok(())
 }
 
+struct Prepared {
+    measurements: Vec<Measurement>,
+    /// It reads only tags.
+    filter: Filter,
+    time: TimeRange,
+}
+
 /// Checks the condition against every measurement, so that a refusal removes nothing.
-async fn prepare(cx: &Context, deletion: &Deletion) -> Result<(Vec<Measurement>, Where)> {
+async fn prepare(cx: &Context, deletion: &Deletion) -> Result<Prepared> {
     let measurements = source::measurements(cx, None, &deletion.from, Purpose::Delete).await?;
     let condition = Where::split(deletion.condition.as_ref(), cx.now_ns, Zone::UTC)?;
     let mut names = Names::new();
@@ -75,13 +82,58 @@ async fn prepare(cx: &Context, deletion: &Deletion) -> Result<(Vec<Measurement>,
     {
         collect_names(condition, &mut names)?;
     }
+    let (filter, time) = (condition.resolve(&Schema::default(), cx)?, condition.time);
     for measurement in &measurements {
-        if let Some(place) = measurement.schema().fields.keys().find_map(|field| names.get(field.as_str())) {
-            return Err(not_a_tag_test(*place));
+        let schema = measurement.schema();
+        for (name, place) in schema.fields.keys().filter_map(|field| names.get_key_value(field.as_str())) {
+            if !schema.tags.contains(*name) {
+                return Err(not_a_tag_test(*place));
+            }
+            check_shared_name(cx, measurement, name, &filter, time)
+                .await
+                .map_err(|error| error.or_at(Some((*place).into())))?;
         }
         tokio::task::coop::consume_budget().await;
     }
-    Ok((measurements, condition))
+    Ok(Prepared { measurements, filter, time })
+}
+
+/// A name of both a field and a tag means the tag. Points that have only the field are not to be deleted for lacking the tag.
+async fn check_shared_name(
+    cx: &Context,
+    measurement: &Measurement,
+    name: &str,
+    filter: &Filter,
+    time: TimeRange,
+) -> Result<()> {
+    // Without READ, the field may have values.
+    if cx.engine.require_read(&cx.session, &measurement.database.name).is_ok()
+        && !source::without_values(cx, measurement, [name.to_owned()].into(), time).await?.is_empty()
+    {
+        return Ok(());
+    }
+    let (both, tag) =
+        (format!("{name} is both a field and a tag of {}", measurement.name), Expr::name(name, Cast::Tag));
+    if passes_without(&filter.test, filter, name)? {
+        return Err(Error::text(Code::DeleteWhere, FIELD_REFUSED).hint(format!(
+            "{both}; to test the tag, which is '' in points that have only the field, write {tag}"
+        )));
+    }
+    cx.warn(format!("{both}, and only the tag was tested: to say so, write {tag}"));
+    Ok(())
+}
+
+/// Whether a test of the tag `name` holds for series that lack it.
+fn passes_without(test: &Test, filter: &Filter, name: &str) -> Result<bool> {
+    match test {
+        Test::And(tests) | Test::Or(tests) => {
+            tests.iter().try_fold(false, |passes, test| Ok(passes || passes_without(test, filter, name)?))
+        }
+        Test::Tag(index, test) if filter.keys.get(*index).is_some_and(|key| key.name == name) => {
+            test.holds("")
+        }
+        _ => Ok(false),
+    }
 }
 
 /// The names in a condition that have no `::tag`, and so may be fields.
@@ -129,7 +181,7 @@ fn tests_time(condition: &Expr) -> bool {
 }
 
 fn not_a_tag_test(place: Place) -> Error {
-    Error::text(Code::DeleteWhere, "fields not supported in WHERE clause during deletion")
+    Error::text(Code::DeleteWhere, FIELD_REFUSED)
         .at(place.into())
         .hint("select points by time, and by tags with =, !=, =~ or !~, as in host = 'a'")
 }

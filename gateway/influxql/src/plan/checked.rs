@@ -12,9 +12,9 @@ use super::constant::{Folded, Folder};
 use super::function::Written;
 use super::item::Items;
 use super::names::Names;
-use super::{Interval, Plan, Schema, TimeRange, Where, filter, invalid};
+use super::{Interval, Plan, Schema, TimeRange, Where, filter, invalid, types};
 use crate::scalar::{Regexes, Rules};
-use crate::syntax::ast::{Dimension, Expr, ExprKind, Field, Fill, Literal, Order, Page, Place, Select};
+use crate::syntax::ast::{Cast, Dimension, Expr, ExprKind, Field, Fill, Literal, Order, Page, Place, Select};
 
 const INTERVAL_HINT: &str = "group by tags and one interval, as in GROUP BY host, time(1h) or time(1h, 15m)";
 
@@ -25,6 +25,8 @@ pub(crate) struct Checked {
     /// Without `time`, and with constants folded.
     fields: Vec<Field>,
     condition: Where,
+    /// The times that this and all outer statements allow.
+    pub reach: TimeRange,
     /// Whether this or an outer statement has an upper bound on time.
     has_end: bool,
     dimensions: Vec<Dimension>,
@@ -57,6 +59,7 @@ impl Checked {
         let checked = Self {
             time_column,
             fields,
+            reach: outer.map_or(condition.time, |outer| outer.reach.intersect(condition.time)),
             condition,
             has_end: has_end || own_interval.is_some(),
             dimensions: select.dimensions.clone(),
@@ -86,6 +89,11 @@ impl Checked {
         let Items { calls, keys, .. } = columns.items;
         let condition = self.condition.rest.as_ref();
         let for_subqueries = condition.filter(|_| names.has_subqueries);
+        let cast_to_string = self.selected().flat_map(Expr::parts).filter_map(|part| match &part.kind {
+            ExprKind::Name { name, cast: Some(Cast::String) } => Some(name.clone()),
+            _ => None,
+        });
+        let warning = self.selected().chain(condition).find_map(|expr| types::cast_warning(expr, &names));
         Ok(Plan {
             time_column: self.time_column.clone(),
             columns: named,
@@ -101,8 +109,30 @@ impl Checked {
             descending: self.descending,
             rows: self.rows,
             series: self.series,
+            cast_to_string: cast_to_string.collect(),
+            warning: warning.or_else(|| types::condition_warning(condition?, &names)),
             exports,
         })
+    }
+
+    /// The names without a cast, in the select list and the condition.
+    pub fn plain_names(&self) -> BTreeSet<&str> {
+        let parts = self.selected().chain(&self.condition.rest).flat_map(Expr::parts);
+        let names = parts.filter_map(|part| match &part.kind {
+            ExprKind::Name { name, cast: None } => Some(name.as_str()),
+            _ => None,
+        });
+        names.collect()
+    }
+
+    /// Whether the select list has `*` or a regular expression.
+    pub fn has_wildcard(&self) -> bool {
+        let mut parts = self.selected().flat_map(Expr::parts);
+        parts.any(|part| matches!(part.kind, ExprKind::Wildcard(_) | ExprKind::Regex(_)))
+    }
+
+    fn selected(&self) -> impl Iterator<Item = &Expr> {
+        self.fields.iter().map(|field| &field.expr)
     }
 
     /// Checks the select list, and returns whether it has calls.

@@ -2,6 +2,7 @@
 
 use model::{Code, Error, Result};
 
+use super::names::Names;
 use super::time::SECOND_NS;
 use super::{Aggregate, Call, Interval, Transform, invalid};
 use crate::scalar::{Math, Type};
@@ -239,15 +240,16 @@ pub(super) fn accepts(name: &str, data_type: Type) -> bool {
 }
 
 /// Checks that the function can be applied to the results of `input`.
-pub(super) fn check_input(written: Written<'_>, input: &Call) -> Result<()> {
+pub(super) fn check_input(written: Written<'_>, input: &Call, names: Option<&Names<'_>>) -> Result<()> {
     match input.data_type() {
         Some(data_type) if !accepts(written.name, data_type) => {
             let function = written.name.trim_start_matches("non_negative_").replace('_', " ");
             let message = format!("unsupported {function} iterator type: {data_type}");
-            let hint = format!(
-                "{}() needs numbers; SHOW FIELD KEYS lists the types, and MODIFY COLUMN in SQL converts text",
-                written.name
-            );
+            let remedy = names.and_then(|names| names.conversion(&input.key.name));
+            let hint = match remedy {
+                Some(remedy) => format!("{} is a string field. {remedy}", input.key.name),
+                None => format!("{}() needs numbers; SHOW FIELD KEYS lists the types", written.name),
+            };
             Err(invalid(Code::ParameterType, written.place, message, &hint))
         }
         _ => Ok(()),

@@ -15,6 +15,7 @@ use crate::scalar::{self, Expr, Key, Kind, Math, Rules, Type, Value};
 use crate::syntax::ast::{self, Arithmetic, ExprKind};
 
 const WILDCARD_HINT: &str = "name the fields, or expand the wildcard in a subquery";
+const OPERAND_HINT: &str = "use numbers, and integers for &, | and ^; value::integer converts a field";
 
 /// What a select list contains, as far as it decides which combinations are allowed.
 #[derive(Default)]
@@ -134,9 +135,16 @@ impl<'a> Items<'a> {
         let (right, right_kind) = self.expr(right, Wildcards::Refused)?;
         let kind = match self.names {
             None => Kind::Unknown,
-            Some(_) => {
+            Some(names) => {
                 result_kind(operator, [left_kind, right_kind], operands.map(is_literal)).map_err(|fault| {
-                    let hint = "use numbers, and integers for &, | and ^; value::integer converts a field";
+                    let has_text = [left_kind, right_kind].contains(&Kind::Field(Type::String));
+                    let of_text = whole.parts().filter(|_| has_text).find_map(|part| match &part.kind {
+                        ExprKind::Name { name, .. } => {
+                            Some(format!("{name} is a string field. {}", names.conversion(name)?))
+                        }
+                        _ => None,
+                    });
+                    let hint = of_text.as_deref().unwrap_or(OPERAND_HINT);
                     invalid(Code::WrongValueType, whole.place, format!("type error: {whole}: {fault}"), hint)
                 })?
             }
@@ -204,7 +212,7 @@ impl<'a> Items<'a> {
         };
         // A measurement's tags have no points, so no function fails on them.
         if call.key.kind != Kind::Tag || self.names.is_some_and(|names| names.has_subqueries) {
-            check_input(written, &call)?;
+            check_input(written, &call, self.names)?;
         }
         match function {
             Function::Transform(transform) => call.transforms.push(transform),

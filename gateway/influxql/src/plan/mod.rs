@@ -19,6 +19,7 @@ mod schema;
 #[cfg(test)]
 mod tests;
 mod time;
+mod types;
 
 pub(crate) use call::{Aggregate, Call, Transform};
 pub(crate) use checked::Checked;
@@ -26,7 +27,7 @@ pub(crate) use condition::{Where, is_time, mirrored};
 pub(crate) use filter::join;
 use model::{Code, Error};
 pub(crate) use resolved::{Column, Origin, Plan};
-pub(crate) use schema::Schema;
+pub(crate) use schema::{Schema, conversion};
 pub(crate) use time::{Interval, TimeRange};
 
 use crate::syntax::ast::Place;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::cold::ColdCollect as _;
 
-use super::{Origin, Plan, Schema};
+use super::{Origin, Plan, Schema, conversion};
 use crate::scalar::{Key, Kind, Type};
 use crate::syntax::ast::Cast;
 
@@ -67,6 +67,12 @@ impl<'a> Names<'a> {
             Some(Cast::Boolean) => Kind::Field(Type::Boolean),
         };
         Key { name: name.to_owned(), kind }
+    }
+
+    /// How to make a number of a measurement's string field.
+    pub fn conversion(&self, name: &str) -> Option<String> {
+        self.schema.fields.get(name).filter(|data_type| **data_type == Type::String)?;
+        self.schema.stables.iter().find_map(|(database, stable)| conversion(database, stable, name))
     }
 
     /// What `GROUP BY *` stands for.

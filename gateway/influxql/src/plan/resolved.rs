@@ -1,6 +1,6 @@
 //! The plan of one SELECT.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::Zone;
 
@@ -40,6 +40,10 @@ pub(crate) struct Plan {
     pub rows: Page,
     /// `SLIMIT` and `SOFFSET`.
     pub series: Page,
+    /// The names that the select list writes with `::string`.
+    pub cast_to_string: BTreeSet<String>,
+    /// Set if the statement needs a field to have another type.
+    pub warning: Option<String>,
     /// What an outer statement can select, by name.
     pub(super) exports: BTreeMap<String, Origin>,
 }

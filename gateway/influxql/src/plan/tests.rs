@@ -22,6 +22,7 @@ fn schema() -> Schema {
     Schema {
         tags: ["h", "r", "x"].map(str::to_owned).into(),
         fields: fields.map(|(name, data_type)| (name.to_owned(), data_type)).into(),
+        ..Schema::default()
     }
 }
 

@@ -4,6 +4,8 @@ use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 use model::Zone;
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
+const DAY_NS: i64 = 86_400 * SECOND_NS;
+const WEEK_NS: i64 = 7 * DAY_NS;
 /// From the year 1 to the epoch.
 const EPOCH_S: i128 = 62_135_596_800;
 
@@ -24,6 +26,14 @@ impl TimeRange {
 
     pub fn intersect(self, other: Self) -> Self {
         Self { first: self.first.max(other.first), last: self.last.min(other.last) }
+    }
+
+    /// Widens the range to InfluxDB's default shards: weeks that begin on Monday, in UTC.
+    pub fn whole_weeks(self) -> Self {
+        let into_week = |at: i64| (at.rem_euclid(WEEK_NS) + 3 * DAY_NS) % WEEK_NS;
+        let first = self.first.saturating_sub(into_week(self.first));
+        let last = self.last.saturating_add(WEEK_NS - 1 - into_week(self.last));
+        Self { first, last }.intersect(Self::ALL)
     }
 }
 
@@ -79,5 +89,19 @@ pub(super) fn format_date(time: i128) -> String {
     match seconds.and_then(|seconds| DateTime::from_timestamp(seconds, 0)) {
         Some(date) => date.to_rfc3339_opts(SecondsFormat::Secs, true),
         None => time.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_ranges_are_widened_to_weeks_from_monday() {
+        let week = TimeRange { first: -3 * DAY_NS, last: 4 * DAY_NS - 1 };
+        assert_eq!(TimeRange { first: 2_500, last: 2_800 }.whole_weeks(), week);
+        assert_eq!(week.whole_weeks(), week);
+        assert_eq!(TimeRange { first: 4 * DAY_NS, ..TimeRange::ALL }.whole_weeks().first, 4 * DAY_NS);
+        assert_eq!(TimeRange::ALL.whole_weeks(), TimeRange::ALL);
     }
 }

@@ -108,11 +108,14 @@ fn resolve<'a>(
         }
         let mut schema = Schema::default();
         let mut measurements =
-            if from.is_empty() { Vec::new() } else { store.find(&from, &mut schema).await? };
+            if from.is_empty() { Vec::new() } else { store.find(&from, &checked, &mut schema).await? };
         let plan = {
             let plans: Vec<&Plan> = subqueries.iter().map(|subquery| &subquery.plan).collect();
             checked.resolve(&schema, &plans, store.regexes())?
         };
+        if let Some(warning) = &plan.warning {
+            store.warn(warning);
+        }
         measurements.sort_by(|a, b| if plan.descending { b.name.cmp(&a.name) } else { a.name.cmp(&b.name) });
         let bytes = plan_bytes(&plan);
         budget.keep(bytes)?;

@@ -9,6 +9,7 @@ mod calls;
 mod cursor;
 mod faults;
 mod job;
+mod numeric_text;
 mod open;
 mod raw;
 mod regroup;

@@ -10,23 +10,27 @@ use model::invariant::Invariant as _;
 use super::cursor::{BoxCursor, Cursor, Head};
 use super::faults::Fault;
 use super::job::{Input, Named, readable_range};
+use super::numeric_text::NumericText;
 use crate::context::{Context, Memory};
 use crate::eval::window::Windows;
-use crate::plan::{Call, Plan, Schema, TimeRange};
+use crate::plan::{Call, Checked, Plan, Schema, TimeRange};
 use crate::scalar::Regexes;
 use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
 use crate::syntax::ast::{self, Page};
 
 /// The measurements of one statement. Tests replace the engine here.
 pub(super) trait Store: Send + Sync {
-    /// Finds the measurements of a FROM clause, and adds their keys to `schema`.
+    /// Finds the measurements of a FROM clause, and sets `schema` to the keys that they have for `select`.
     fn find<'a>(
         &'a mut self,
         from: &'a [ast::Measurement],
+        select: &'a Checked,
         schema: &'a mut Schema,
     ) -> BoxFuture<'a, Result<Vec<Named>>>;
 
     fn regexes(&self) -> &dyn Regexes;
+
+    fn warn(&self, text: &str);
 
     /// A row for each point, with the values of [`Input::stored_keys`].
     fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>>;
@@ -129,19 +133,17 @@ impl Store for Database<'_> {
     fn find<'a>(
         &'a mut self,
         from: &'a [ast::Measurement],
+        select: &'a Checked,
         schema: &'a mut Schema,
     ) -> BoxFuture<'a, Result<Vec<Named>>> {
         Box::pin(async move {
             let found = source::measurements(self.cx, None, from, Purpose::Select).await?;
             source::check_count(self.measurements.len() + found.len())?;
+            *schema = source::schema(self.cx, &found, select).await?;
             let mut named = Vec::new();
             for measurement in found {
-                schema.merge(&measurement.schema());
                 named.push(Named { name: measurement.name.as_str().into(), id: self.measurements.len() });
                 self.measurements.push(measurement);
-                if named.len().is_multiple_of(8) {
-                    tokio::task::yield_now().await;
-                }
             }
             Ok(named)
         })
@@ -151,11 +153,16 @@ impl Store for Database<'_> {
         self.cx
     }
 
+    fn warn(&self, text: &str) {
+        self.cx.warn(text.to_owned());
+    }
+
     fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>> {
         Box::pin(async move {
             let (read, kept) = self.prepare(request).await?;
             let stream = source::points(self.cx, read, request.points(request.points_max())).await?;
-            Ok(Stored::boxed(request, stream, kept))
+            let text = NumericText::new(self.cx, read.measurement, request, false);
+            Ok(Stored::boxed(request, stream, kept, text))
         })
     }
 
@@ -163,7 +170,8 @@ impl Store for Database<'_> {
         Box::pin(async move {
             let (read, kept) = self.prepare(request).await?;
             let stream = source::aggregates(self.cx, read, request.aggregates()).await?;
-            Ok(stream.map(|stream| Stored::boxed(request, stream, kept)))
+            let text = NumericText::new(self.cx, read.measurement, request, true);
+            Ok(stream.map(|stream| Stored::boxed(request, stream, kept, text)))
         })
     }
 }
@@ -196,11 +204,17 @@ struct Stored<'a> {
     name: Arc<str>,
     stream: Stream<'a>,
     kept: Option<Kept>,
+    text: NumericText<'a>,
 }
 
 impl<'a> Stored<'a> {
-    fn boxed(request: Request<'_>, stream: Stream<'a>, kept: Option<Kept>) -> BoxCursor<'a> {
-        Box::new(Self { name: Arc::clone(&request.measurement.name), stream, kept })
+    fn boxed(
+        request: Request<'_>,
+        stream: Stream<'a>,
+        kept: Option<Kept>,
+        text: NumericText<'a>,
+    ) -> BoxCursor<'a> {
+        Box::new(Self { name: Arc::clone(&request.measurement.name), stream, kept, text })
     }
 }
 
@@ -217,6 +231,9 @@ impl Cursor for Stored<'_> {
     }
 
     fn next_batch(&mut self) -> BoxFuture<'_, Result<Option<Batch>>> {
-        self.stream.next_batch()
+        if self.text.is_done() {
+            return self.stream.next_batch();
+        }
+        Box::pin(async move { Ok(self.stream.next_batch().await?.inspect(|batch| self.text.check(batch))) })
     }
 }

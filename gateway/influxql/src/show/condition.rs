@@ -7,15 +7,12 @@ use crate::plan::{Schema, TimeRange, Where, is_time};
 use crate::scalar::Filter;
 use crate::syntax::ast::{Cast, Comparison, Expr, ExprKind, Literal, Show};
 
-const DAY_NS: i64 = 86_400_000_000_000;
-const WEEK_NS: i64 = 7 * DAY_NS;
-
 /// Checks the clause, and returns its time range, if it has one.
 ///
 /// InfluxDB's index knows only which shards hold a series, so the range is widened to its default shards: whole weeks.
 pub(super) fn time_range(cx: &Context, show: &Show) -> Result<Option<TimeRange>> {
     let time = split(cx, show.condition.as_ref(), &Schema::default())?.time;
-    Ok((time != TimeRange::ALL).then(|| whole_weeks(time)))
+    Ok((time != TimeRange::ALL).then(|| time.whole_weeks()))
 }
 
 /// The part of the clause that selects series of a measurement with these keys.
@@ -72,26 +69,4 @@ fn tests_field(test: &Expr, schema: &Schema) -> Result<bool> {
         None => schema.fields.contains_key(name) && !schema.tags.contains(name),
     };
     Ok(is_field || !is_text)
-}
-
-/// Weeks begin on Monday, in UTC.
-fn whole_weeks(time: TimeRange) -> TimeRange {
-    let into_week = |at: i64| (at.rem_euclid(WEEK_NS) + 3 * DAY_NS) % WEEK_NS;
-    let first = time.first.saturating_sub(into_week(time.first));
-    let last = time.last.saturating_add(WEEK_NS - 1 - into_week(time.last));
-    TimeRange { first, last }.intersect(TimeRange::ALL)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_ranges_are_widened_to_weeks_from_monday() {
-        let week = TimeRange { first: -3 * DAY_NS, last: 4 * DAY_NS - 1 };
-        assert_eq!(whole_weeks(TimeRange { first: 2_500, last: 2_800 }), week);
-        assert_eq!(whole_weeks(week), week);
-        assert_eq!(whole_weeks(TimeRange { first: 4 * DAY_NS, ..TimeRange::ALL }).first, 4 * DAY_NS);
-        assert_eq!(whole_weeks(TimeRange::ALL), TimeRange::ALL);
-    }
 }

@@ -1,6 +1,6 @@
 //! SHOW TAG KEYS, TAG VALUES and FIELD KEYS. Each gives a series for each measurement, to which LIMIT and OFFSET apply.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::Result;
 
@@ -110,19 +110,25 @@ fn count_row(keys: &[String], stored: &Tables) -> Vec<Value> {
     Vec::from_iter(i64::try_from(values.len()).ok().filter(|count| *count > 0).map(Value::Integer))
 }
 
-/// The policies of a measurement share their fields.
+/// A measurement that is named with several policies has the fields of all of them.
 pub(super) async fn field_keys(cx: &Context, show: &Show, output: &mut Output) -> Result<()> {
     let from = in_one_policy(cx, show);
-    let mut measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
-    measurements.dedup_by(|next, previous| next.stable.uid == previous.stable.uid);
+    let measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
     let searched = searched_range(&measurements);
-    for measurement in &measurements {
-        tokio::task::coop::consume_budget().await;
-        if has_rows(cx, measurement, searched).await? {
-            let schema = measurement.schema();
-            let rows: Vec<Value> =
-                schema.fields.iter().flat_map(|(key, of)| [text(key), text(of.name())]).collect();
-            write(output, &measurement.name, &["fieldKey", "fieldType"], &rows, show.rows).await?;
+    for policies in measurements.chunk_by(|left, right| left.stable.uid == right.stable.uid) {
+        let (mut name, mut fields) = ("", BTreeMap::new());
+        for measurement in policies {
+            tokio::task::coop::consume_budget().await;
+            if has_rows(cx, measurement, searched).await? {
+                let mut schema = measurement.schema();
+                source::keep_fields_of_policy(cx, measurement, &mut schema, TimeRange::ALL).await?;
+                name = &measurement.name;
+                fields.append(&mut schema.fields);
+            }
+        }
+        if !fields.is_empty() {
+            let rows = Vec::from_iter(fields.iter().flat_map(|(key, of)| [text(key), text(of.name())]));
+            write(output, name, &["fieldKey", "fieldType"], &rows, show.rows).await?;
         }
     }
     Ok(())

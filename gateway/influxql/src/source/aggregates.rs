@@ -10,7 +10,7 @@ use query::ast::{Window, WindowDuration};
 
 use super::batches::Batches;
 use super::cells::Cells;
-use super::condition::{Condition, text_field_warning};
+use super::condition::Condition;
 use super::points::Inputs;
 use super::request::{Aggregates, Batch, Read};
 use super::rows::{Entry, Input, Rows, Shape};
@@ -39,9 +39,6 @@ pub(crate) fn aggregates<'a>(
 ) -> BoxFuture<'a, Result<Option<Stream<'a>>>> {
     Box::pin(async move {
         let condition = Condition::of_read(read)?;
-        if let Some(warning) = text_field_warning(read.filter) {
-            cx.warn(warning);
-        }
         let grid = wanted.windows.map(|windows| Grid::new(read, windows));
         let Some(calls) = functions(read, wanted) else { return Ok(None) };
         if condition.points.is_some() || matches!(grid, Some(None)) {

@@ -84,31 +84,6 @@ impl Condition {
     }
 }
 
-/// A warning if the filter compares a string field with a number, which no point passes.
-pub(super) fn text_field_warning(filter: &Filter) -> Option<String> {
-    let name = &text_compared_with_number(&filter.test, &filter.keys)?.name;
-    Some(format!(
-        "{name} is a string field, so comparing it with a number matches nothing: ALTER STABLE .. MODIFY COLUMN \
-         in SQL converts it"
-    ))
-}
-
-fn text_compared_with_number<'a>(test: &Test, keys: &'a [Key]) -> Option<&'a Key> {
-    match test {
-        Test::And(tests) | Test::Or(tests) => {
-            tests.iter().find_map(|test| text_compared_with_number(test, keys))
-        }
-        Test::Row(Expr::Comparison { left, right, .. }) => match (&**left, &**right) {
-            (Expr::Key(index), Expr::Literal(value)) | (Expr::Literal(value), Expr::Key(index)) => {
-                let is_number = matches!(value.data_type(), Some(given) if given.is_numeric());
-                keys.get(*index).filter(|key| is_number && key.kind == Kind::Field(Type::String))
-            }
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
 /// The test without the parts that InfluxDB evaluates for each point.
 fn of_tags(test: &Test, keys: &[Key]) -> Test {
     let all = |tests: &[Test]| tests.iter().map(|test| of_tags(test, keys)).collect();

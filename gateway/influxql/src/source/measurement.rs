@@ -34,7 +34,11 @@ impl Measurement {
     pub fn schema(&self) -> Schema {
         let schema = &self.stable.schema;
         let tags = schema.tags.iter().filter_map(|tag| shown_name(Role::Tag, tag));
-        let mut shown = Schema { tags: tags.map(str::to_owned).collect(), ..Schema::default() };
+        let mut shown = Schema {
+            tags: tags.map(str::to_owned).collect(),
+            stables: vec![(Arc::clone(&self.database), Arc::clone(&self.stable))],
+            ..Schema::default()
+        };
         for column in schema.columns.iter().skip(1) {
             // If two columns have the same written name, the one without a suffix is read.
             if let Some(name) = shown_name(Role::Field, column)

@@ -4,14 +4,16 @@
 //! The names and the time range are parameters of the engine's cached plans, and tag values are not. So one plan serves all
 //! hosts of a dashboard, regular expressions keep Go's syntax, and rows are never sorted by text.
 //!
-//! From the top: `lookup` finds measurements. `points` and `aggregates` describe a read as a `scan`, which `stream` runs over
-//! the `series` that `tables` has listed. `condition` divides a filter among the listing, the dialect and this module.
+//! From the top: `lookup` finds measurements, and `keys` their fields. `points` and `aggregates` describe a read as a `scan`,
+//! which `stream` runs over the `series` that `tables` has listed. `condition` divides a filter among the listing, the dialect
+//! and this module.
 
 mod aggregates;
 mod batches;
 mod cells;
 mod condition;
 mod delete;
+mod keys;
 mod lookup;
 mod measurement;
 mod points;
@@ -29,6 +31,7 @@ mod tree;
 
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
+pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
 pub(crate) use lookup::{check_count, has_points, measurements, policies};
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use model::Result;
 use query::ast::{BinaryOp, Expr};
 
-use super::condition::{Condition, text_field_warning};
+use super::condition::Condition;
 use super::measurement::Measurement;
 use super::request::{Batch, Points, Read};
 use super::rows::{Entry, Input, Rows, Shape};
@@ -27,9 +27,6 @@ pub(crate) fn points<'a>(
     Box::pin(async move {
         let measurement = read.measurement;
         let condition = Condition::of_read(read)?;
-        if let Some(warning) = text_field_warning(read.filter) {
-            cx.warn(warning);
-        }
         let mut scan = Scan::new(read, &condition)?;
         // All tags are listed, because they order the points of one time.
         let tags = Vec::from_iter(measurement.schema().tags);

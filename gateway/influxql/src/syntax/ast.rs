@@ -273,6 +273,33 @@ pub struct Expr {
     pub place: Place,
 }
 
+impl Expr {
+    /// `name::cast`, for messages.
+    pub fn name(name: &str, cast: Cast) -> Self {
+        Self { kind: ExprKind::Name { name: name.to_owned(), cast: Some(cast) }, place: Place::default() }
+    }
+
+    /// The expression and all that it contains, from left to right.
+    pub fn parts(&self) -> impl Iterator<Item = &Self> {
+        let (mut next, mut rest) = (Some(self), Vec::new());
+        std::iter::from_fn(move || {
+            let part = next.take().or_else(|| rest.pop())?;
+            match &part.kind {
+                ExprKind::Arithmetic { left, right, .. } | ExprKind::Comparison { left, right, .. } => {
+                    rest.extend([&**right, &**left]);
+                }
+                ExprKind::Matches { operand, .. } => rest.push(&**operand),
+                ExprKind::Call { arguments: all, .. } | ExprKind::And(all) | ExprKind::Or(all) => {
+                    rest.extend(all.iter().rev());
+                }
+                ExprKind::Literal(_) | ExprKind::Name { .. } | ExprKind::Wildcard(_) | ExprKind::Regex(_) => {
+                }
+            }
+            Some(part)
+        })
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum ExprKind {
     Literal(Literal),

@@ -7,7 +7,7 @@ use futures::future::{BoxFuture, ready};
 use model::Result;
 
 use crate::eval::window::Windows;
-use crate::plan::{Aggregate, Schema};
+use crate::plan::{Aggregate, Checked, Schema};
 use crate::scalar::{Key, Kind, Regexes, Value};
 use crate::select::cursor::{BoxCursor, Cursor, Head};
 use crate::select::job::Named;
@@ -103,6 +103,7 @@ impl Store for InMemory {
     fn find<'a>(
         &'a mut self,
         from: &'a [Measurement],
+        _: &'a Checked,
         schema: &'a mut Schema,
     ) -> BoxFuture<'a, Result<Vec<Named>>> {
         let mut found = Vec::new();
@@ -126,6 +127,8 @@ impl Store for InMemory {
     fn regexes(&self) -> &dyn Regexes {
         &()
     }
+
+    fn warn(&self, _: &str) {}
 
     fn points<'a>(&'a self, request: Request<'a>) -> BoxFuture<'a, Result<BoxCursor<'a>>> {
         let mut series = read(request);
