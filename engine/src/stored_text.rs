@@ -1,8 +1,9 @@
-//! Keeps SQL, rule chains and dashboards that the previous release cannot run out of the catalog, until the upgrade is finalized.
+//! Keeps SQL, rule chains, dashboards and options that the previous release cannot use out of the catalog, until the upgrade
+//! is finalized.
 
 use mnode::{DocumentChange, ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
 use model::document::DocumentKind;
-use model::{ClusterLevel, Feature, NewerNames, Result, SqlDialect};
+use model::{ClusterLevel, DatabaseChange, Feature, NewerNames, Result, SqlDialect};
 use query::lexer::{Lexer, Token};
 use query::topic::TopicDefinition;
 use routing::MetadataChange;
@@ -30,8 +31,14 @@ pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataCh
         MetadataChange::Document(
             DocumentChange::Create { draft, .. } | DocumentChange::Save { draft, .. },
         ) if draft.kind == DocumentKind::Dashboard => check_dashboard(names, level, &draft.body),
+        MetadataChange::CreateDatabase(spec) => check_options(level, &spec.options.newer_options()),
+        MetadataChange::AlterDatabase { changes, .. } => check_options(level, changes),
         _ => Ok(()),
     }
+}
+
+fn check_options(level: ClusterLevel, changes: &[DatabaseChange]) -> Result<()> {
+    changes.iter().filter_map(DatabaseChange::feature).try_for_each(|feature| level.require(feature))
 }
 
 /// The previous release refuses to show a dashboard with a member or a value that it does not know.

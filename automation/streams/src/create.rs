@@ -55,7 +55,8 @@ impl Streams {
                 return Err(Error::with(Code::InvalidStreamQuery, "the source must be a table"));
             }
         };
-        let keep = SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid);
+        let policy = source.schema().and_then(|schema| schema.sole_policy());
+        let keep = SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid, policy);
         let keep_note = check_keep(&create, &plan, keep)?;
         let source_stable = source_parent.unwrap_or(source_uid);
         let corrections_note = self.corrections_note(&create, &plan, &source.database.name, source_stable);
@@ -188,9 +189,9 @@ impl Streams {
         let options = &database.options;
         let minutes = match self.engine.find(&database.name, &target.name).await? {
             Some(Found::Stable { stable, .. }) => {
-                options.effective_keep_minutes(options.table_keeps.of_stable(stable.uid))
+                options.shortest_inherited_minutes(Some(stable.uid), stable.schema.sole_policy())
             }
-            _ => options.effective_keep_minutes(None),
+            _ => options.policy_keep_minutes(""),
         };
         Ok(*options.accepted_ticks_within(minutes, now_ns).start())
     }
@@ -237,7 +238,13 @@ fn has_counter(create: &CreateStream) -> bool {
 fn check_keep(create: &CreateStream, plan: &StreamPlan, keep: SourceKeep) -> Result<Option<String>> {
     let check = |minutes| TooLong::check(create, plan.precision(), minutes);
     let is_per_table = plan.partitioning() == Partitioning::PerTable;
-    if let Some(found) = check(if is_per_table { keep.usual_minutes } else { keep.shortest_minutes }) {
+    let needed = match (keep.depends_on_policy, is_per_table) {
+        // The source may have no series in the shorter policies.
+        (true, _) => keep.longest_minutes,
+        (false, true) => keep.usual_minutes,
+        (false, false) => keep.shortest_minutes,
+    };
+    if let Some(found) = check(needed) {
         return Err(Error::with(Code::InvalidStreamQuery, found.cause).hint(found.remedy));
     }
     Ok(check(keep.shortest_minutes).map(|found| format!("in some tables {}; {}", found.cause, found.remedy)))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mnode::Database;
 use model::horizon::ExpiryHold;
 use model::stream::Stream;
 use model::{DatabaseOptions, Precision, TableUid, TimeUnit, minutes_text};
@@ -21,20 +22,24 @@ const RETRY_NS: i64 = 3_600_000_000_000;
 pub(crate) struct SourceKeep {
     pub shortest_minutes: u64,
     pub longest_minutes: u64,
-    /// That of the children without their own.
+    /// That of the children without their own. If that depends on their retention policy, the shortest.
     pub usual_minutes: u64,
+    /// Whether it does. Only the vgroups know the policy of each child.
+    pub depends_on_policy: bool,
     /// Differs if that of any table does. Checkpoints store it.
     pub digest: u64,
 }
 
 impl SourceKeep {
-    pub(crate) fn of(stream: &Stream, options: &DatabaseOptions) -> Self {
-        Self::new(options, stream.source_parent, &stream.source_table, stream.source_uid)
+    pub(crate) fn of(stream: &Stream, database: &Database) -> Self {
+        let policy = sole_policy(database, stream.source_relation());
+        Self::new(&database.info.options, stream.source_parent, &stream.source_table, stream.source_uid, policy)
     }
 
-    /// The same for the tables of the target. `options` are those of its database.
-    pub(crate) fn of_target(stream: &Stream, options: &DatabaseOptions) -> Self {
-        Self::new(options, None, &stream.target_table, stream.target_uid)
+    /// The same for the tables of the target, which is in `database`.
+    pub(crate) fn of_target(stream: &Stream, database: &Database) -> Self {
+        let policy = sole_policy(database, stream.target_uid);
+        Self::new(&database.info.options, None, &stream.target_table, stream.target_uid, policy)
     }
 
     /// Differs if another KEEP may allow work that was left undone. The target's counts while it hides more than the source's.
@@ -46,21 +51,25 @@ impl SourceKeep {
         }
     }
 
-    /// `parent` is the super table of a child.
+    /// `parent` is the super table of a child. `policy` is the schema's [`model::TableSchema::sole_policy`].
     pub(crate) fn new(
         options: &DatabaseOptions,
         parent: Option<TableUid>,
         name: &str,
         uid: TableUid,
+        policy: Option<&str>,
     ) -> Self {
-        let keeps = &options.table_keeps;
-        let own = keeps.of_table(parent, name, uid).or_else(|| keeps.of_stable(parent.unwrap_or(uid)));
-        let minutes = options.effective_keep_minutes(own);
+        let (keeps, relation) = (&options.table_keeps, parent.unwrap_or(uid));
+        let own = keeps.of_table(parent, name, uid).map(|own| options.effective_keep_minutes(Some(own)));
+        let shortest = own.unwrap_or_else(|| options.shortest_inherited_minutes(Some(relation), policy));
+        let longest = own.unwrap_or_else(|| options.inherited_keep_minutes(Some(relation), policy));
+        let depends_on_policy = shortest < longest;
         let mut keep = Self {
-            shortest_minutes: minutes,
-            longest_minutes: minutes,
-            usual_minutes: minutes,
-            digest: minutes,
+            shortest_minutes: shortest,
+            longest_minutes: longest,
+            usual_minutes: shortest,
+            depends_on_policy,
+            digest: if depends_on_policy { options.keep_digest(relation) } else { longest },
         };
         for child in keeps.stables.get(&uid).into_iter().flat_map(|stable| stable.children.values()) {
             let minutes = options.effective_keep_minutes(Some(child.minutes));
@@ -72,6 +81,11 @@ impl SourceKeep {
         }
         keep
     }
+}
+
+/// The policy of all tables of a super table or normal table, unless they can differ.
+fn sole_policy(database: &Database, relation: TableUid) -> Option<&'static str> {
+    database.stable_by_uid(relation).map_or(Some(""), |stable| stable.schema.sole_policy())
 }
 
 const fn mix(digest: u64, value: u64) -> u64 {
@@ -98,8 +112,11 @@ pub(crate) fn advance_due_ns(stream: &Stream, options: &DatabaseOptions, hold: O
         let edge = *options.accepted_ticks_within(minutes, until_ns).start();
         cut_off(options, minutes, until_ns).saturating_add(options.duration_ticks()).saturating_sub(edge)
     };
-    let keeps = own_keeps(stream, options).into_values().map(until_next_bucket);
-    let ticks = keeps.fold(until_next_bucket(SourceKeep::of(stream, options).usual_minutes), i64::min);
+    // The source may lack some of the policies, which only costs a check.
+    let any = SourceKeep::new(options, stream.source_parent, &stream.source_table, stream.source_uid, None);
+    let policies = options.shorter_policies().map(|(_, minutes)| minutes).chain([options.effective_keep_minutes(None)]);
+    let keeps = own_keeps(stream, options).into_values().chain(policies.filter(|_| any.depends_on_policy));
+    let ticks = keeps.map(until_next_bucket).fold(until_next_bucket(any.usual_minutes), i64::min);
     let due_ns = until_ns
         .saturating_add(ticks.saturating_mul(options.precision.ns_per_tick()))
         .saturating_add(WRITE_MARGIN_NS);

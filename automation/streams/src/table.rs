@@ -6,9 +6,10 @@ use engine::Session;
 use engine::service::Kind::{self, Big, Int, Text, Time};
 use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
+use mnode::Database;
 use model::stream::{FinalWindows, FutureRows, Stream, StreamProgress};
 use model::{
-    ClusterLevel, Code, DatabaseOptions, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp,
+    ClusterLevel, Code, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp,
 };
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
@@ -85,7 +86,7 @@ impl Streams {
                 let ignored = &stream.progress.ignored;
                 let definition = options.as_ref().zip(source);
                 let short_keep = definition.and_then(|(create, source)| {
-                    too_long(stream, create, &source.info.options, metadata.level())
+                    too_long(stream, create, source, metadata.level())
                 });
                 let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
                 table.push([
@@ -160,7 +161,7 @@ impl Streams {
             let text = too_long(
                 stream,
                 &parse_create_stream(&stream.sql).ok()?,
-                &source.info.options,
+                source,
                 metadata.level(),
             )?;
             Some(format!("stream {}: {text}", stream.name))
@@ -216,14 +217,14 @@ fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
     parts.into_iter().flatten().reduce(|left, right| format!("{left}; {right}"))
 }
 
-/// `source` has the options of the source's database.
+/// `source` is the database of the stream's source.
 fn too_long(
     stream: &Stream,
     create: &CreateStream,
-    source: &DatabaseOptions,
+    source: &Database,
     level: ClusterLevel,
 ) -> Option<String> {
-    let found = TooLong::check(create, source.precision, SourceKeep::of(stream, source).shortest_minutes)?;
+    let found = TooLong::check(create, source.info.options.precision, SourceKeep::of(stream, source).shortest_minutes)?;
     let effect = if level.has(Feature::StreamHorizons) {
         "expired rows stay on disk until their window ends"
     } else {

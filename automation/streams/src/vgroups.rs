@@ -57,7 +57,8 @@ async fn fence_vgroups(
 /// out of date for another reason, or it counts skipped rows.
 pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> {
     let offsets = &stream.progress.offsets;
-    let layout = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
+    let source = Arc::clone(engine.cache().catalog().database(&stream.source_database)?);
+    let layout = &source.info;
     // The stream has yet to reach a live vgroup without an offset, and has finished a retired one.
     let start =
         |vgroup| offsets.get(&vgroup).copied().or((!layout.is_retired(vgroup)).then_some(Version::ZERO));
@@ -66,9 +67,9 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let lags = Vec::from_iter(lags);
     let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
     let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
-    let target = Arc::clone(&engine.cache().catalog().database(&stream.target_database)?.info);
+    let target = Arc::clone(engine.cache().catalog().database(&stream.target_database)?);
     let current =
-        SourceKeep::of(stream, &layout.options).digest_with(SourceKeep::of_target(stream, &target.options));
+        SourceKeep::of(stream, &source).digest_with(SourceKeep::of_target(stream, &target));
     let has_new_keep = stream.progress.finals.keep_digest.is_some_and(|digest| digest != current);
     let is_busy = has_new_keep || stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
     Ok(lag.max(u64::from(is_busy || !has_layout)))

@@ -208,9 +208,9 @@ impl Streams {
         cx: &StatementContext,
         view: &Stream,
     ) -> Result<()> {
-        let source = Arc::clone(&self.engine.cache().catalog().database(&view.source_database)?.info);
-        let minutes = SourceKeep::of(view, &source.options).shortest_minutes;
-        let kept_from = *source.options.accepted_ticks_within(minutes, cx.now_ns).start();
+        let source = Arc::clone(self.engine.cache().catalog().database(&view.source_database)?);
+        let minutes = SourceKeep::of(view, &source).shortest_minutes;
+        let kept_from = *source.info.options.accepted_ticks_within(minutes, cx.now_ns).start();
         let target = format!("{}.{}", quote_name(&view.target_database), quote_name(&view.target_table));
         let query = parse_query(&format!("SELECT COUNT(*) FROM {target} WHERE _rowts < {kept_from}"))?;
         let own_cx = StatementContext { dialect: SqlDialect::Tdengine, is_postgres: false, ..cx.clone() };

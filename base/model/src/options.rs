@@ -451,6 +451,16 @@ impl DatabaseOptions {
         }
     }
 
+    /// As [`inherited_keep_minutes`](Self::inherited_keep_minutes), but the shortest possible if `policy` is not known.
+    #[must_use]
+    pub fn shortest_inherited_minutes(&self, stable: Option<TableUid>, policy: Option<&str>) -> u64 {
+        let longest = self.inherited_keep_minutes(stable, policy);
+        if policy.is_some() || stable.is_some_and(|stable| self.table_keeps.of_stable(stable).is_some()) {
+            return longest;
+        }
+        self.shorter_policies().map(|(_, minutes)| minutes).fold(longest, u64::min)
+    }
+
     /// The ticks that the present and future children of a super table accept at `now_ns`. `policy` is as in
     /// [`inherited_keep_minutes`](Self::inherited_keep_minutes).
     #[must_use]
@@ -469,10 +479,13 @@ impl DatabaseOptions {
     /// [`inherited_keep_minutes`](Self::inherited_keep_minutes).
     #[must_use]
     pub fn table_keep_minutes(&self, stable: Option<TableUid>, table: &str, policy: Option<&str>) -> u64 {
-        match self.table_keeps.named(stable, table) {
-            Some(own) => self.effective_keep_minutes(Some(own.minutes)),
-            None => self.inherited_keep_minutes(stable, policy),
-        }
+        self.own_keep_minutes(stable, table).unwrap_or_else(|| self.inherited_keep_minutes(stable, policy))
+    }
+
+    /// The same, if the table has its own KEEP.
+    #[must_use]
+    pub fn own_keep_minutes(&self, stable: Option<TableUid>, table: &str) -> Option<u64> {
+        self.table_keeps.named(stable, table).map(|own| self.effective_keep_minutes(Some(own.minutes)))
     }
 
     /// As [`accepted_ticks`](Self::accepted_ticks), for a table with this effective KEEP.

@@ -76,7 +76,7 @@ impl Surveyor {
             }
             *made += 1;
             let cut_offs =
-                own.earlier_of(&bucket_cut_offs(&self.replica.state.read(), confirmed, rows.owner, now_ns));
+                own.earlier_of(bucket_cut_offs(&self.replica.state.read(), confirmed, rows.owner, now_ns));
             let Some(owner) = self.survey_owner(rows, cut_offs).await? else { continue };
             let listed: usize = owner.expired.children.iter().map(|children| children.tables.len()).sum();
             items += 1 + listed + owner.expired.lost.as_ref().map_or(0, |lost| lost.runs.len());
@@ -141,10 +141,10 @@ impl Surveyor {
         }
         let database = self.replica.database();
         let options = &database.options;
-        let latest = if options.table_keeps.is_empty() {
-            cut_off(options, now_ns)
-        } else {
+        let latest = if options.has_shorter_keeps() {
             *options.accepted_ticks_within(TableKeeps::MINUTES_MIN, now_ns).start()
+        } else {
+            cut_off(options, now_ns)
         };
         let due = |rows: OldRows| {
             let mut expiry_ns = now_ns;
@@ -160,7 +160,7 @@ impl Surveyor {
 
     fn clean_files(&self, owner: TableUid, cut_offs: &CutOffs) -> Names {
         match self.clean.lock().get(&owner) {
-            Some((known, names)) if known == cut_offs => Arc::clone(names),
+            Some((known, names)) if cut_offs.is_no_later_than(known) => Arc::clone(names),
             _ => Names::default(),
         }
     }

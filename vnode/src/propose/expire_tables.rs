@@ -41,7 +41,7 @@ pub(crate) struct SurveyedOwner {
     pub(crate) has_expired_file: bool,
 }
 
-/// Which neighbouring tables share a [`LostRun`]. They always have the same cut-off.
+/// Which neighbouring tables share a [`LostRun`]. Except in the last way, they have the same cut-off.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Joining {
     /// Tables that have lost the same time range.
@@ -50,6 +50,8 @@ enum Joining {
     Affected,
     /// Also the tables between those, which have lost nothing.
     All,
+    /// Also the tables of other retention policies, which can alternate any number of times.
+    AllPolicies,
 }
 
 /// For each table of an owner, the start of the oldest time bucket that is not wholly past its KEEP.
@@ -97,7 +99,7 @@ impl Survey {
                 && state.current_schema(owner).is_some()
                 && !written.contains(&owner)
                 && state.expired.owners.get(&owner).map(|loss| loss.version) == surveyed.earlier_version
-                && cut_offs.earlier_of(&bucket_cut_offs(state, options, owner, now_ns)) == *cut_offs
+                && cut_offs.is_no_later_than(&bucket_cut_offs(state, options, owner, now_ns))
         };
         self.owners.iter().filter(is_current).collect()
     }
@@ -128,8 +130,8 @@ impl Losses<'_> {
             *time = time.map(|time| covering(known, time)).or(known);
             all = time.map(|time| covering(all, time)).or(all);
         }
-        let mut exact = [Joining::Equal, Joining::Affected].into_iter().map(|joining| self.runs(joining));
-        let runs = exact.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::All));
+        let mut finer = [Joining::Equal, Joining::Affected, Joining::All].into_iter().map(|way| self.runs(way));
+        let runs = finer.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::AllPolicies));
         let lost = all.map(|all| LostRanges {
             first_tick: all.first,
             last_tick_inclusive: all.last_inclusive,
@@ -149,7 +151,7 @@ impl Losses<'_> {
             let cut_off = self.cut_offs.of(*table);
             let children = by_cut_off.entry(cut_off).or_insert_with(|| {
                 let is_complement = cut_off == common;
-                let tables = if is_complement { self.cut_offs.others().collect() } else { Vec::new() };
+                let tables = if is_complement { self.cut_offs.others() } else { Vec::new() };
                 ExpiredChildren { tables, is_complement, time }
             });
             children.time = covering(Some(children.time), time);
@@ -163,11 +165,14 @@ impl Losses<'_> {
     fn runs(&self, joining: Joining) -> Vec<LostRun> {
         let mut runs: Vec<LostRun> = Vec::new();
         // The cut-off of the last run, while the next table can join it.
-        let mut open: Option<i64> = None;
+        let mut open: Option<Option<i64>> = None;
         for (&table, &time) in self.tables.iter().zip(&self.times) {
-            let cut_off = self.cut_offs.of(table);
+            let cut_off = match joining {
+                Joining::AllPolicies => self.cut_offs.own(table),
+                _ => Some(self.cut_offs.of(table)),
+            };
             let Some(time) = time else {
-                open = open.filter(|open| joining == Joining::All && *open == cut_off);
+                open = open.filter(|open| matches!(joining, Joining::All | Joining::AllPolicies) && *open == cut_off);
                 continue;
             };
             match runs.last_mut() {

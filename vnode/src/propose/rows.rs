@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, StringArray};
-use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema, TableUid};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema};
 use proto::keys::RowKeys;
-use proto::write::{TableRun, check_precision};
+use proto::write::{TableName, TableRun, check_precision};
 
 use super::Context;
 use crate::conversion::{convert, fit, number_type};
@@ -116,10 +116,11 @@ fn check_lengths(data_type: DataType, blob_bytes_max: usize, values: &ArrayRef, 
 }
 
 /// Checks that the runs are ascending, cover all rows, and are within the time range that is accepted at `as_of_ns`.
+/// `check_keep` gets the first tick of each run that may be too old for its table.
 pub(super) fn check_runs(
     context: &Context,
     as_of_ns: i64,
-    stable: Option<TableUid>,
+    check_keep: &dyn Fn(&TableName, i64) -> Result<()>,
     timestamps: &ArrayRef,
     keys: &RowKeys,
     runs: &[TableRun],
@@ -128,7 +129,7 @@ pub(super) fn check_runs(
         ticks(timestamps).ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
     let options = &context.database.options;
     let accepted = options.accepted_ticks(as_of_ns);
-    let has_table_keeps = !options.table_keeps.is_empty();
+    let has_shorter_keeps = options.has_shorter_keeps();
     let mut start = 0;
     for run in runs {
         let end = usize::try_from(run.end).unwrap_or(usize::MAX);
@@ -148,8 +149,8 @@ pub(super) fn check_runs(
             options.check_tick(&accepted, *first, &run.table.name)?;
             options.check_tick(&accepted, *last, &run.table.name)?;
         }
-        if has_table_keeps && let Some(first) = rows.first() {
-            options.check_table_tick(stable, &run.table.name, None, *first, as_of_ns)?;
+        if has_shorter_keeps && let Some(&first) = rows.first() && options.may_be_past_table_keep(first, as_of_ns) {
+            check_keep(&run.table, first)?;
         }
         start = end;
     }

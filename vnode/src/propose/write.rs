@@ -72,7 +72,7 @@ pub(crate) fn validate<'a>(
         return Err(bad_request("the write has no rows"));
     }
     let as_of_ns = request.as_of_ns.unwrap_or(context.now_ns);
-    let validate = |block| validate_block(state, context, as_of_ns, block);
+    let validate = |block| validate_block(state, context, as_of_ns, &request.new_children, block);
     let blocks = request.blocks.iter().map(validate).collect::<Result<_>>()?;
     Ok(ValidatedWrite {
         blocks,
@@ -108,6 +108,7 @@ fn validate_block<'a>(
     state: &RwLock<VnodeState>,
     context: &Context,
     as_of_ns: i64,
+    new_children: &NewChildren,
     block: &'a WriteBlock,
 ) -> Result<ValidatedBlock<'a>> {
     let (owner, owner_name, schema) = owner_of(&state.read(), context, block)?;
@@ -116,7 +117,16 @@ fn validate_block<'a>(
     let timestamps = validated.columns.iter().find(|(id, _)| *id == ColumnId::TIMESTAMP);
     let (_, timestamps) =
         timestamps.ok_or_else(|| bad_request("the first column must be the primary timestamp"))?;
-    rows::check_runs(context, as_of_ns, block.stable, timestamps, &validated.keys, &block.runs)?;
+    let options = &context.database.options;
+    let check_keep = |table: &TableName, tick: i64| {
+        let state = state.read();
+        let policy = match state.policy_tag(options, owner) {
+            Some(tag) => policy_of(&state, (owner, &schema), tag, new_children, table),
+            None => Some(String::new()),
+        };
+        options.check_table_tick(block.stable, &table.name, policy.as_deref(), tick, as_of_ns)
+    };
+    rows::check_runs(context, as_of_ns, &check_keep, timestamps, &validated.keys, &block.runs)?;
     Ok(ValidatedBlock {
         owner,
         owner_name,
@@ -126,6 +136,28 @@ fn validate_block<'a>(
         complete: validated.complete,
         runs: &block.runs,
     })
+}
+
+/// The value of `tag`, which is `_rp`, in a child that exists or that the write creates.
+fn policy_of(
+    state: &VnodeState,
+    (stable, schema): (TableUid, &TableSchema),
+    tag: ColumnId,
+    new_children: &NewChildren,
+    table: &TableName,
+) -> Option<String> {
+    if let Some(found) = state.tables.find(&table.name) {
+        return state.policy(stable, tag, found.uid);
+    }
+    let place = match table.tag_ids.as_deref().or_else(|| new_children.tag_ids.get(&stable).map(Vec::as_slice)) {
+        Some(ids) => ids.iter().position(|id| *id == tag),
+        None => schema.tag_by_id(tag).map(|(at, _)| at),
+    };
+    let values = table.create_tags.as_ref()?;
+    match place.and_then(|place| values.get(place)) {
+        Some(model::Value::Text(name)) => Some(name.clone()),
+        _ => Some(String::new()),
+    }
 }
 
 fn normal_table(state: &VnodeState, name: &str) -> Result<(TableUid, String, Arc<TableSchema>)> {

@@ -1,22 +1,40 @@
-//! Matches the KEEP of tables in the database's options with the tables of this vnode.
+//! Matches the KEEP of tables and the retention policies in the database's options with the tables of this vnode.
 
-use model::{DatabaseOptions, TableUid};
+use model::{ColumnId, DatabaseOptions, POLICY_TAG, TableUid};
 use query::source::ScanBounds;
 
 use super::VnodeState;
 use crate::store::CutOffs;
 
 impl VnodeState {
-    /// The effective KEEP of an owner's table. For a super table itself, that of the children without their own.
+    /// The effective KEEP of an owner's table. For a super table itself, the shortest that a new child can have.
     pub(crate) fn keep_minutes(&self, options: &DatabaseOptions, owner: TableUid, table: TableUid) -> u64 {
-        let keeps = &options.table_keeps;
-        if keeps.is_empty() {
+        if !options.has_shorter_keeps() {
             return options.effective_keep_minutes(None);
         }
         let stable = (owner != table).then_some(owner);
         let name = if self.tables.exists(table) { self.tables.name(table) } else { None };
-        let own = name.and_then(|name| keeps.of_table(stable, name, table));
-        options.effective_keep_minutes(own.or_else(|| keeps.of_stable(owner)))
+        if let Some(own) = name.and_then(|name| options.table_keeps.of_table(stable, name, table)) {
+            return options.effective_keep_minutes(Some(own));
+        }
+        match self.policy_tag(options, owner) {
+            None => options.inherited_keep_minutes(Some(owner), Some("")),
+            Some(_) if stable.is_none() => options.shortest_inherited_minutes(Some(owner), None),
+            Some(tag) => options.inherited_keep_minutes(stable, self.policy(owner, tag, table).as_deref()),
+        }
+    }
+
+    /// The value of a child's [policy tag](Self::policy_tag). It is empty for the untagged policy.
+    pub(crate) fn policy(&self, stable: TableUid, tag: ColumnId, child: TableUid) -> Option<String> {
+        self.tables.policy(child, &|version| self.tag_place(stable, version, tag))
+    }
+
+    /// The tag `_rp` of a super table, if the KEEP of its children depends on it.
+    pub(crate) fn policy_tag(&self, options: &DatabaseOptions, stable: TableUid) -> Option<ColumnId> {
+        if options.shorter_policies().next().is_none() || options.table_keeps.of_stable(stable).is_some() {
+            return None;
+        }
+        Some(self.stables.get(stable)?.schema.tag(POLICY_TAG)?.1.id)
     }
 
     /// The children in this vnode that have their own KEEP, with its effective value.
@@ -48,8 +66,21 @@ impl VnodeState {
         let first_kept = |minutes: u64| {
             now_ns.map_or(i64::MIN, |now_ns| *options.accepted_ticks_within(minutes, now_ns).start())
         };
-        let own = if child.is_none() { self.own_keeps(options, owner) } else { Vec::new() };
-        let common = self.keep_minutes(options, owner, child.unwrap_or(owner));
-        CutOffs::new(first_kept(common), own.into_iter().map(|(table, minutes)| (table, first_kept(minutes))))
+        let of_table = |table| CutOffs::new(first_kept(self.keep_minutes(options, owner, table)), []);
+        if let Some(child) = child {
+            return of_table(child);
+        }
+        let inherited = match self.policy_tag(options, owner) {
+            None => of_table(owner),
+            Some(tag) => match self.tables.policies(owner, tag, &|version| self.tag_place(owner, version, tag)) {
+                Some(zones) => {
+                    CutOffs::of_policies(zones, &|policy| first_kept(options.policy_keep_minutes(policy)))
+                }
+                // The tables now report the fault.
+                None => CutOffs::new(i64::MIN, []),
+            },
+        };
+        let own = self.own_keeps(options, owner).into_iter();
+        inherited.with_own(own.map(|(table, minutes)| (table, first_kept(minutes))))
     }
 }

@@ -588,12 +588,15 @@ impl VnodeState {
         at: usize,
         conditions: &[TagCondition],
     ) -> model::Result<Option<Arc<Zone>>> {
-        self.tables.zone(stable, at, conditions, |version, tag| {
-            match self.stables.entry(stable).filter(|entry| version >= entry.tags_since) {
-                Some(entry) => entry.info.schema.tag_by_id(tag).map(|(at, _)| at),
-                None => self.tags_at(stable, version)?.iter().position(|known| known.id == tag),
-            }
-        })
+        self.tables.zone(stable, at, conditions, |version, tag| self.tag_place(stable, version, tag))
+    }
+
+    /// The position of a tag in a version of a super table's schema.
+    fn tag_place(&self, stable: TableUid, version: SchemaVersion, tag: ColumnId) -> Option<usize> {
+        match self.stables.entry(stable).filter(|entry| version >= entry.tags_since) {
+            Some(entry) => entry.info.schema.tag_by_id(tag).map(|(at, _)| at),
+            None => self.tags_at(stable, version)?.iter().position(|known| known.id == tag),
+        }
     }
 
     /// The super table with this uid as messages name it, also a dropped one.

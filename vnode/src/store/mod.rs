@@ -72,6 +72,7 @@ pub use compaction::{
     BucketKey, CompactionJob, CompactionOutcome, CompactionProgress, CompactionScope, CompactionSize,
 };
 pub use cut_offs::CutOffs;
+pub(crate) use cut_offs::ZonePolicies;
 pub(crate) use discard::VerifiedFile;
 pub use discard::{bucket_in_name, data_file_name};
 pub(crate) use file::{DataFile, Moved, check_manifest_is_current, io_error};

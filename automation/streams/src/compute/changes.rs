@@ -21,11 +21,11 @@ impl Computation {
     ) {
         let (uid, children) = (self.stream.target_uid, &self.worker.children);
         let edge = |minutes: u64| *target.accepted_ticks_within(minutes, record.received_ns).start();
-        let usual = edge(target.effective_keep_minutes(target.table_keeps.of_stable(uid)));
+        let usual = target.shortest_inherited_minutes(Some(uid), self.definition.target_schema.sole_policy());
         let has_own_keeps = target.table_keeps.stables.get(&uid).is_some_and(|of| !of.children.is_empty());
         let kept_from = |table: &str| {
             let child = if has_own_keeps { children.get(table) } else { None };
-            child.map_or(usual, |child| edge(target.table_keep_minutes(Some(uid), &child.name, None)))
+            edge(child.and_then(|child| target.own_keep_minutes(Some(uid), &child.name)).unwrap_or(usual))
         };
         self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
         let (mut has_read_tag, mut has_counter_tag) = (self.definition.plan.reads_tags(), false);

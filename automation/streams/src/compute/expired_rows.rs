@@ -10,6 +10,7 @@ use super::children::Children;
 use super::context::{Context, NAMES_MAX};
 use super::extent::{all_tables, first_keys, table_extents};
 use super::ranges::{NONE, before, hull, range};
+use super::retention;
 use crate::source_keep::own_keeps;
 
 /// The expired rows of one table.
@@ -23,16 +24,16 @@ pub(super) struct Expired {
 }
 
 /// The tables that have expired rows at `now_ns`.
-pub(super) async fn at(cx: &Context<'_>, now_ns: i64) -> Result<Vec<Expired>> {
+pub(super) async fn at(cx: &mut Context<'_>, now_ns: i64) -> Result<Vec<Expired>> {
+    let own = Box::pin(unusual_keeps(cx)).await?;
     let options = &cx.expiry.database.options;
-    let own = own_keeps(&cx.expiry.stream, options);
     let mut by_keep: HashMap<u64, Vec<String>> = HashMap::new();
-    own.iter().for_each(|(table, minutes)| by_keep.entry(*minutes).or_default().push((*table).to_owned()));
+    own.iter().for_each(|(table, minutes)| by_keep.entry(*minutes).or_default().push(table.to_string()));
     let listed = by_keep
         .iter()
         .flat_map(|(minutes, tables)| tables.chunks(NAMES_MAX).map(|part| (*minutes, Some(part))));
     let mut expired = Vec::new();
-    for (keep_minutes, tables) in Vec::from_iter(listed.chain([(cx.expiry.keep.usual_minutes, None)])) {
+    for (keep_minutes, tables) in Vec::from_iter(listed.chain([(cx.expiry.usual_minutes(), None)])) {
         let edge = *options.accepted_ticks_within(keep_minutes, now_ns).start();
         for (table, rows) in table_extents(cx, tables, before(edge)).await? {
             if tables.is_some() || !own.contains_key(&*table) {
@@ -41,6 +42,18 @@ pub(super) async fn at(cx: &Context<'_>, now_ns: i64) -> Result<Vec<Expired>> {
         }
     }
     Ok(expired)
+}
+
+/// The children that may not have the usual KEEP, with theirs.
+async fn unusual_keeps(cx: &mut Context<'_>) -> Result<HashMap<Arc<str>, u64>> {
+    let usual = cx.expiry.usual_minutes();
+    if !(cx.expiry.keep.depends_on_policy && cx.plan().has_child_tables()) {
+        let own = own_keeps(&cx.expiry.stream, &cx.expiry.database.options);
+        return Ok(own.into_iter().map(|(table, minutes)| (table.into(), minutes)).collect());
+    }
+    let tables = all_tables(cx).await?;
+    let keeps = retention::of_tables(cx, &tables).await?.into_iter().map(|(table, of)| (table, of.keep_minutes));
+    Ok(keeps.filter(|(_, minutes)| *minutes != usual).collect())
 }
 
 /// What a stream's first horizons cover: the rows that were `expired` at `now_ns`, and the results that are older than any

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use mnode::Database;
 use model::stream::{FinalWindows, Stream};
 use model::{CLOCK_TOLERANCE_NS, DatabaseInfo, TableKeeps};
 use query::source::TimeRange;
@@ -73,13 +74,13 @@ impl Loss {
 }
 
 impl Expiry {
-    pub fn new(stream: Arc<Stream>, database: Arc<DatabaseInfo>) -> Self {
+    pub fn new(stream: Arc<Stream>, database: &Database) -> Self {
         Self {
-            keep: SourceKeep::of(&stream, &database.options),
+            keep: SourceKeep::of(&stream, database),
             missing_before: stream.progress.finals.missing_before.unwrap_or(i64::MIN),
             stream,
-            database,
-            has_horizons: false,
+            database: Arc::clone(&database.info),
+has_horizons: false,
             clock_jumps: 0,
             now_ns: 0,
             hiding_ns: i64::MIN,
@@ -95,10 +96,13 @@ impl Expiry {
     }
 
     /// Call it before each step. Returns whether the database has changed or the clock has jumped.
-    pub fn follow(&mut self, database: &Arc<DatabaseInfo>, clock_jumps: u64, now_ns: i64) -> bool {
-        let has_changed = !self.is_based_on(database, clock_jumps);
+    pub fn follow(&mut self, database: &Database, clock_jumps: u64, now_ns: i64) -> bool {
+        // The source can gain or lose the tag `_rp`.
+        let has_policies = database.info.options.shorter_policies().next().is_some();
+        let has_changed = !self.is_based_on(&database.info, clock_jumps)
+            || (has_policies && self.keep != SourceKeep::of(&self.stream, database));
         if has_changed {
-            let new = Self::new(Arc::clone(&self.stream), Arc::clone(database));
+            let new = Self::new(Arc::clone(&self.stream), database);
             *self = Self {
                 clock_jumps,
                 missing_before: self.missing_before,
@@ -145,6 +149,13 @@ impl Expiry {
 
     fn answers(&self) -> &[Retention] {
         self.answers.as_deref().unwrap_or_default()
+    }
+
+    /// The KEEP of a source without child tables, or else the usual one.
+    pub fn usual_minutes(&self) -> u64 {
+        let is_asked = self.keep.depends_on_policy && self.stream.source_parent.is_some();
+        let answer = self.answers().first().filter(|_| is_asked);
+        answer.map_or(self.keep.usual_minutes, |answer| answer.keep_minutes)
     }
 
     /// Whether KEEP may hide a stored row, by the last answers.

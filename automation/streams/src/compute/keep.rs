@@ -16,7 +16,7 @@ impl Computation {
     pub(crate) fn note_keep(&mut self, now_ns: i64) -> Result<()> {
         let metadata = self.engine.metadata();
         let catalog = metadata.catalog();
-        let source = &catalog.database(&self.stream.source_database)?.info;
+        let source = catalog.database(&self.stream.source_database)?;
         let has_changed = self.expiry.follow(source, self.engine.clock().status().jumps, now_ns);
         let keep_changed_ns =
             metadata.stream_by_id(self.stream.id).map_or(0, |stream| stream.keep_changed_ns);
@@ -36,8 +36,8 @@ impl Computation {
             (self.finality.keep_changed_ns, self.save_due_ns) = (keep_changed_ns, 0);
             self.finality.restart(&self.expiry, now_ns);
         }
-        let target = &catalog.database(&self.stream.target_database)?.info;
-        let current = self.expiry.keep.digest_with(SourceKeep::of_target(&self.stream, &target.options));
+        let target = catalog.database(&self.stream.target_database)?;
+        let current = self.expiry.keep.digest_with(SourceKeep::of_target(&self.stream, target));
         let has_new_keep = self.finals.keep_digest.is_some_and(|digest| digest != current);
         if has_new_keep || self.finals.hidden_at_ns > Some(now_ns.saturating_add(expiry::MARGIN_NS)) {
             (self.finals.keep_digest, self.finals.hidden_at_ns) = (None, None);

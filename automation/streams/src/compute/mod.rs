@@ -173,8 +173,8 @@ impl Computation {
             let mut neighbours = Neighbours::new(plan);
             neighbours.history_until =
                 (!create.fill_history).then(|| plan.precision().ticks_from_ns(stream.created_ns));
-            let source = Arc::clone(&engine.cache().catalog().database(&stream.source_database)?.info);
-            let (expiry, pass) = (Expiry::new(Arc::new(stream.clone()), source), &stream.progress.backfill);
+            let source = Arc::clone(engine.cache().catalog().database(&stream.source_database)?);
+            let (expiry, pass) = (Expiry::new(Arc::new(stream.clone()), &source), &stream.progress.backfill);
             let has_begun = pass.as_ref().is_some_and(|pass| pass.next_time.is_some());
             let stored = Box::pin(horizon_store::load(engine, stream.target_uid)).await?;
             let children = Children::remembering(&stored.tables);

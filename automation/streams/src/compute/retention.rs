@@ -85,9 +85,8 @@ pub(super) async fn of_tables(
     tables: &[Arc<str>],
 ) -> Result<HashMap<Arc<str>, TableLoss>> {
     if !cx.plan().has_child_tables() {
-        let Expiry { stream, keep, .. } = &cx.expiry;
-        let only =
-            TableLoss { uid: stream.source_uid, keep_minutes: keep.usual_minutes, loss: cx.expiry.summary() };
+        let (uid, keep_minutes) = (cx.expiry.stream.source_uid, cx.expiry.usual_minutes());
+        let only = TableLoss { uid, keep_minutes, loss: cx.expiry.summary() };
         return Ok([(Arc::from(""), only)].into());
     }
     let (database, relation) = (Arc::clone(&cx.expiry.database), cx.expiry.stream.source_relation());
@@ -103,7 +102,7 @@ pub(super) async fn of_tables(
         }
         for answer in ask(cx, Arc::clone(&database), Vec::from_iter(requests)).await? {
             for table in answer.tables.iter().flatten() {
-                let keep = SourceKeep::new(&database.options, Some(relation), &table.name, table.uid);
+                let keep = SourceKeep::new(&database.options, Some(relation), &table.name, table.uid, None);
                 if table.keep_minutes < keep.usual_minutes {
                     return Err(cx.repeat());
                 }

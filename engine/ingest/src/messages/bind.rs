@@ -106,7 +106,7 @@ impl<'a> Binder<'a> {
 
     /// Also rejects the rows that are past the KEEP of their table: a child of `stable`, or a normal table.
     pub fn apply_table_keeps(&mut self, options: &DatabaseOptions, stable: Option<TableUid>, now_ns: i64) {
-        self.table_keeps = (!options.table_keeps.is_empty()).then(|| KeptTables {
+        self.table_keeps = options.has_shorter_keeps().then(|| KeptTables {
             options: options.clone(),
             stable,
             now_ns,
@@ -210,7 +210,8 @@ impl<'a> Binder<'a> {
             tick = Some(self.check_kept(self.rules.precision.ticks_from_ns(self.received_ns))?);
         }
         if let (Some(tick), Some(kept)) = (tick, &self.table_keeps) {
-            kept.options.check_table_tick(kept.stable, table, None, tick, kept.now_ns)?;
+            // A message cannot name a retention policy.
+            kept.options.check_table_tick(kept.stable, table, Some(""), tick, kept.now_ns)?;
         }
         let cells = self.cells(table, Role::Field, &point.fields, stores_ts);
         if let (Some(key), Some((2.., _))) = (self.needed.schema().key(), cells.first()) {

@@ -160,7 +160,7 @@ impl Chunk {
     /// Rejects the rows that are past the KEEP of the table that they were assigned.
     fn reject_expired(&mut self, tables: &[Table]) {
         let (options, now_ns) = (&self.context.database.options, self.context.now_ns);
-        if options.table_keeps.is_empty() {
+        if !options.has_shorter_keeps() {
             return;
         }
         self.rows.retain(|row| {
@@ -170,8 +170,8 @@ impl Chunk {
             };
             let Table { measurement, target } = &tables[row.owner];
             let needed = &self.measurements[*measurement].needed;
-            let stable = needed.stored().map(|stable| stable.uid);
-            let Err(error) = options.check_table_tick(stable, &target.table.name, None, tick, now_ns) else {
+            let (stable, policy) = (needed.stored().map(|stable| stable.uid), self.context.policy_in(&self.measurements[*measurement]));
+            let Err(error) = options.check_table_tick(stable, &target.table.name, Some(policy), tick, now_ns) else {
                 return true;
             };
             self.rejections.push(PointError::new(error, row.offset).in_table(needed.name()));

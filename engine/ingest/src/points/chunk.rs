@@ -65,9 +65,19 @@ pub struct ChunkContext {
 }
 
 impl ChunkContext {
-    /// The value of `_rp`, which is empty for the default policy.
+    /// The value of `_rp`, which is empty for the untagged policy.
     fn policy(&self) -> &str {
         stored_policy(&self.database.options, self.retention_policy.as_deref().unwrap_or_default())
+    }
+
+    /// The same for one measurement. If that [folds names](FoundStable::folds_names) and lacks the tag, its series go on as
+    /// they were, unless the policy is stored: its duration needs the tag.
+    pub(super) fn policy_in(&self, measurement: &Measurement) -> &str {
+        let policy = self.policy();
+        let is_ignored = measurement.folds_names
+            && measurement.needed.schema().sole_policy().is_some()
+            && self.database.options.policies.get(policy).is_none();
+        if is_ignored { "" } else { policy }
     }
 }
 
@@ -317,8 +327,8 @@ impl Chunk {
         if let Some([_, repeated]) = tags.array_windows().find(|[a, b]| a.name == b.name) {
             return Err(duplicate(repeated));
         }
-        let policy = self.context.policy();
-        let position = measurement.needed.admit_retention_policy(policy, measurement.folds_names);
+        let policy = self.context.policy_in(measurement);
+        let position = measurement.needed.admit_retention_policy(policy);
         let position = position.map_err(|error| PointError::new(error, offset))?;
         values.extend(position.map(|position| (position, Value::Text(policy.to_owned()))));
         let search = named.unwrap_or_else(|| {
@@ -406,17 +416,17 @@ impl Chunk {
         Ok(tick)
     }
 
-    /// Checks a time against the KEEP of the series' table or super table. While the table is not looked up, any of its
+    /// Checks a time against the KEEP of the series' table, super table or policy. While the table is not looked up, any of its
     /// names may accept the time, and the plan checks it again.
     fn check_table_keep(&self, series: usize, tick: i64) -> Result<()> {
         let options = &self.context.database.options;
-        if options.table_keeps.is_empty() {
+        if !options.may_be_past_table_keep(tick, self.context.now_ns) {
             return Ok(());
         }
         let Series { measurement, table } = &self.series[series];
-        let Some(stable) = self.measurements[*measurement].needed.stored() else { return Ok(()) };
-        let check =
-            |name: &str| options.check_table_tick(Some(stable.uid), name, None, tick, self.context.now_ns);
+        let measurement = &self.measurements[*measurement];
+        let (stable, policy) = (measurement.needed.stored().map(|stable| stable.uid), self.context.policy_in(measurement));
+        let check = |name: &str| options.check_table_tick(stable, name, Some(policy), tick, self.context.now_ns);
         match table {
             SeriesTable::Cached(target) => check(&target.table.name),
             SeriesTable::Uncached(uncached) => match check(uncached.search.first_name()) {

@@ -175,18 +175,16 @@ impl NeededSchema {
         Ok(position)
     }
 
-    /// Takes a [stored policy](crate::stored_policy) as the tag `_rp`, and returns its position. `None` for the default policy,
-    /// or if the table [folds names](crate::FoundStable::folds_names) and lacks the tag: its series go on as they were.
+    /// Takes a [stored policy](crate::stored_policy) as the tag `_rp`, and returns its position. `None` for the untagged policy.
     ///
     /// # Errors
     /// If the table cannot hold it.
-    pub fn admit_retention_policy(&mut self, policy: &str, folds_names: bool) -> Result<Option<usize>> {
+    pub fn admit_retention_policy(&mut self, policy: &str) -> Result<Option<usize>> {
         if policy.is_empty() {
             return Ok(None);
         }
         let place = match self.find(RETENTION_POLICY) {
             Some((Role::Tag, position)) => Place::At(position),
-            _ if folds_names => return Ok(None),
             None => Place::Missing(Cow::Borrowed(RETENTION_POLICY)),
             Some((Role::Field, _)) => {
                 return Err(Error::with(Code::ColumnExists, RETENTION_POLICY)

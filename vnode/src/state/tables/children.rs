@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use query::source::TagCondition;
 
 use super::digests::{DigestOf, DigestScope, Digests};
-use super::raw_tags::RawTags;
+use super::raw_tags::{RawTags, TagPlace};
 use crate::arrays::{evaluate_predicate, value_array};
-use crate::store::KeyedTag;
+use crate::store::{KeyedTag, ZonePolicies};
 
 /// The most tables in a zone. A larger zone takes longer to index again after a change, and smaller ones mean more zones to
 /// search.
@@ -57,6 +57,8 @@ pub(crate) struct Zone {
     values: Mutex<Vec<(ColumnId, Arc<TagValues>)>>,
     /// The values of each tag that a scan has read.
     scanned: Mutex<Vec<ScannedTag>>,
+    /// The retention policy of each table, with the tag that it was read from.
+    policies: Mutex<Option<(ColumnId, Arc<ZonePolicies>)>>,
 }
 
 /// The tag at `place` of a schema, for all tables of a zone.
@@ -205,7 +207,7 @@ impl<'a> ChildFinder<'a> {
 
 impl Zone {
     fn of(tables: Vec<TableUid>) -> Self {
-        Self { tables, values: Mutex::default(), scanned: Mutex::default() }
+        Self { tables, ..Self::default() }
     }
 
     /// Discards the zone's indexes, and returns its tables for a change. A reader that holds the zone keeps the old one.
@@ -213,6 +215,7 @@ impl Zone {
         let zone = Arc::make_mut(zone);
         zone.values.get_mut().clear();
         zone.scanned.get_mut().clear();
+        *zone.policies.get_mut() = None;
         &mut zone.tables
     }
 
@@ -263,6 +266,31 @@ impl Zone {
         let keys = found.tables.iter().map(|number| u16::try_from(*number).ok()).collect::<Option<_>>()?;
         let values = found.values.iter().map(|value| Box::from(*value)).collect();
         Some((Arc::new(KeyedTag { values, keys }), created_at))
+    }
+
+    /// The values of `tag`, which is `_rp`. `None` if a table cannot be read.
+    pub(super) fn policies(
+        &self,
+        tag: ColumnId,
+        place: TagPlace<'_>,
+        mut tags: RawTags<'_>,
+    ) -> Option<Arc<ZonePolicies>> {
+        let mut known = self.policies.lock();
+        if let Some((_, policies)) = known.as_ref().filter(|(known, _)| *known == tag) {
+            return Some(Arc::clone(policies));
+        }
+        let mut found = Found::default();
+        for uid in &self.tables {
+            found.add(tags.tag(*uid, place)?);
+        }
+        let mut policies = Vec::from_iter(found.values.iter().map(|bytes| (RawTags::policy(bytes), 0)));
+        for number in &found.tables {
+            policies.get_mut(*number)?.1 += 1;
+        }
+        let keys = found.tables.iter().map(|number| u16::try_from(*number).ok()).collect::<Option<_>>()?;
+        let policies = Arc::new(ZonePolicies { tables: self.tables.clone(), keys, policies });
+        *known = Some((tag, Arc::clone(&policies)));
+        Some(policies)
     }
 
     /// Builds the missing indexes of the tags in `conditions`.

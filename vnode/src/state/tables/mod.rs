@@ -23,7 +23,8 @@ use model::{
 use query::source::TagCondition;
 
 use self::children::Children;
-use self::raw_tags::{Head, RawTags};
+use self::raw_tags::{Head, RawTags, TagPlace};
+use crate::store::ZonePolicies;
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
 pub(crate) use self::digests::{DigestOf, DigestScope};
@@ -263,6 +264,22 @@ impl Tables {
         };
         zone.index_tags(conditions, place, self.raw_tags())?;
         Ok(Some(Arc::clone(zone)))
+    }
+
+    /// The value of a child's tag `_rp`, which is at `place`.
+    pub(crate) fn policy(&self, child: TableUid, place: TagPlace<'_>) -> Option<String> {
+        self.raw_tags().tag(child, place).map(RawTags::policy)
+    }
+
+    /// The same for all children of a super table, where `tag` is `_rp`. `None` if a child cannot be read.
+    pub(crate) fn policies(
+        &self,
+        stable: TableUid,
+        tag: ColumnId,
+        place: TagPlace<'_>,
+    ) -> Option<Vec<Arc<ZonePolicies>>> {
+        let zones = (0..).map_while(|at| self.children.get(&stable)?.zone(at));
+        self.entries.required(zones.map(|zone| zone.policies(tag, place, self.raw_tags())).collect(), DECODES)
     }
 
     /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.

@@ -1,11 +1,14 @@
 //! Reads the encoded tags of children in place. Indexing a tag visits every child, so decoding them would be too slow.
 
-use model::{SchemaVersion, TableUid, Version};
+use model::{SchemaVersion, TableUid, Value, Version};
 
 use super::packed::{Packed, PackedReader};
 
 /// The first fields of an encoded child: uid, name, kind, super table. Unlike the rest, they decode without allocating.
 pub(super) type Head<'a> = (TableUid, &'a str, u32, TableUid);
+
+/// Gives the position of one tag in a version of the super table's schema.
+pub(crate) type TagPlace<'a> = &'a dyn Fn(SchemaVersion) -> Option<usize>;
 
 /// What [`RawTags::read`] finds beside the tags.
 pub(crate) struct RawChild<'a> {
@@ -57,6 +60,17 @@ impl<'a> RawTags<'a> {
     pub(crate) fn value(&self, place: usize) -> Option<&'a [u8]> {
         self.values.get(place).copied()
     }
+
+    /// Reads a child, and returns the bytes of one tag.
+    pub(super) fn tag(&mut self, uid: TableUid, place: TagPlace<'_>) -> Option<&'a [u8]> {
+        let schema = self.read(uid)?.schema;
+        Some(place(schema).and_then(|place| self.value(place)).unwrap_or(Self::NULL))
+    }
+
+    /// The retention policy that the bytes of `_rp` name. Anything but text stands for the untagged one.
+    pub(super) fn policy(bytes: &[u8]) -> String {
+        if let Ok(Value::Text(name)) = postcard::from_bytes(bytes) { name } else { String::new() }
+    }
 }
 
 /// The unread rest of a postcard encoding. Deserializing it takes several times as long.
@@ -105,8 +119,6 @@ impl<'a> Cursor<'a> {
 
 #[cfg(test)]
 mod tests {
-    use model::Value;
-
     use super::*;
 
     #[test]

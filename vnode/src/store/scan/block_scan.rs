@@ -12,6 +12,7 @@ use super::scanner::Scan;
 use super::snapshot::StoreSnapshot;
 use crate::block::{BlockRun, RowBlock};
 use crate::cold::ColdTier;
+use crate::store::cut_offs::CutOffs;
 use crate::store::rows::Selection;
 
 /// Yields merged rows. Blocks on I/O, and must be read in the pool of its [`tier`](Self::tier) if it has one.
@@ -31,9 +32,10 @@ impl BlockScan {
         owner: (TableUid, &Arc<TableSchema>),
         tables: Vec<TableUid>,
         time: TimeRange,
+        cut_offs: CutOffs,
         wanted: impl Fn(ColumnId) -> bool,
     ) -> Self {
-        Self::with_order(store, owner, tables, time, &wanted, ScanOrder::TableTime)
+        Self::with_order(store, owner, tables, time, cut_offs, &wanted, ScanOrder::TableTime)
     }
 
     /// Reads everything of `tables` in any order, and remote files without the block cache.
@@ -44,7 +46,8 @@ impl BlockScan {
     ) -> Self {
         // An order by table would need the current blocks of all files at once.
         let order = if store.has_remote_files(owner.0) { ScanOrder::Any } else { ScanOrder::TableTime };
-        let mut blocks = Self::with_order(store, owner, tables, TimeRange::ALL, &|_| true, order);
+        let keeps_all = CutOffs::new(i64::MIN, []);
+        let mut blocks = Self::with_order(store, owner, tables, TimeRange::ALL, keeps_all, &|_| true, order);
         blocks.scan.bypass_block_cache();
         blocks
     }
@@ -54,6 +57,7 @@ impl BlockScan {
         (owner, schema): (TableUid, &Arc<TableSchema>),
         tables: Vec<TableUid>,
         time: TimeRange,
+        cut_offs: CutOffs,
         wanted: &dyn Fn(ColumnId) -> bool,
         order: ScanOrder,
     ) -> Self {
@@ -74,7 +78,8 @@ impl BlockScan {
             limit: None,
             top: None,
             memory: QueryMemory::default(),
-        };
+        }
+        .hiding(cut_offs);
         let inputs = store.inputs(&plan);
         let is_complete = columns.len() == schema.columns.len();
         Self { scan: Scan::new(plan, inputs), owner, schema_version: schema.version, columns, is_complete }

@@ -55,8 +55,16 @@ pub struct ScanPlan {
 impl ScanPlan {
     /// Leaves out the rows before each table's cut-off. This only hides rows, so a wrong clock does no lasting damage.
     pub(crate) fn hiding(self, cut_offs: CutOffs) -> Self {
-        let time = TimeRange { first: self.time.first.max(cut_offs.earliest()), ..self.time };
-        Self { time, cut_offs: (time.first < cut_offs.latest()).then(|| Arc::new(cut_offs)), ..self }
+        let from = |first: i64| TimeRange { first: self.time.first.max(first), ..self.time };
+        let time = from(cut_offs.earliest());
+        if time.first >= cut_offs.latest() {
+            return Self { time, cut_offs: None, ..self };
+        }
+        // A query of one retention policy needs only a time range, which leaves block sums usable.
+        match self.tables.listed_from(TableUid(0)).and_then(|tables| cut_offs.shared_by(tables)) {
+            Some(first) => Self { time: from(first), cut_offs: None, ..self },
+            None => Self { time, cut_offs: Some(Arc::new(cut_offs)), ..self },
+        }
     }
 
     /// Whether one of the output columns is a BLOB.

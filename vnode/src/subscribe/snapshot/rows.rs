@@ -185,11 +185,7 @@ impl Rows {
         let replica = &view.shared.replica;
         let cut_offs =
             state.cut_offs(&replica.database().options, owner, None, replica.clock.expiry_now_ns());
-        let first_kept = uids.first().map_or(i64::MIN, |table| cut_offs.of(*table));
-        // A scan has one time range, so it ends before a table with another KEEP.
-        let alike = uids.iter().take_while(|table| cut_offs.of(**table) == first_kept).count();
-        uids.truncate(alike);
-        let mut time = TimeRange { first: first_kept.max(self.period.first), ..self.period };
+        let mut time = TimeRange { first: cut_offs.earliest().max(self.period.first), ..self.period };
         // A table that is resumed in the middle needs its own time range.
         if self.last_period == self.period
             && let Some(last) = self.last.as_ref().filter(|last| uids.first() == Some(&last.table))
@@ -228,7 +224,7 @@ impl Rows {
             Source::Stable { .. } | Source::Database => true,
         };
         let blocks =
-            BlockScan::new(&self.store, (owner, retyped.as_ref().unwrap_or(&schema)), uids, time, is_wanted);
+            BlockScan::new(&self.store, (owner, retyped.as_ref().unwrap_or(&schema)), uids, time, cut_offs, is_wanted);
         let (is_composite, is_retyped) = (schema.key().is_some(), retyped.is_some());
         self.scan = Some(Scan { blocks, block_schema, is_composite, is_retyped, block: None });
         Ok(true)
