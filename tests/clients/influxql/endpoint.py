@@ -77,7 +77,6 @@ class Endpoint:
         assert answer.status == 204, answer.text
 
     def create(self, *policies: str) -> None:
-        """Creates the database. Tidemark refuses to create policies: there, a policy begins with its first point."""
         self.execute(f'CREATE DATABASE "{self.database}"')
         for policy in policies:
-            self.query(f'CREATE RETENTION POLICY "{policy}" ON "{self.database}" DURATION INF REPLICATION 1')
+            self.execute(f'CREATE RETENTION POLICY "{policy}" ON "{self.database}" DURATION INF REPLICATION 1')

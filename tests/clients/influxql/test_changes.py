@@ -65,8 +65,6 @@ def test_drops(pair: Pair) -> None:
     load(pair)
     assert pair.query("DROP MEASUREMENT cpu").series == []
     assert pair.query("SHOW MEASUREMENTS").rows == [["Mem"], ["mem"]]
-    # A named policy ends with its last series.
-    assert str(pair.tidemark.query(f"SELECT v FROM {POLICY}.cpu").error).startswith("retention policy not found")
     # The types of its fields are gone too.
     pair.write(['cpu v="text" 1'])
     assert pair.query("SELECT * FROM cpu", epoch="ns").rows == [[1, "text"]]
@@ -108,29 +106,6 @@ def test_the_duration_of_the_default_policy_is_keep(http: str, judge: str, sql: 
         assert found[:2] == expected[:2] == ["autogen", f"{days * 24}h0m0s"]
         [[keep]] = sql("SELECT `keep` FROM information_schema.ins_databases WHERE name = 'kept'")
         assert keep.startswith((f"{days}d", f"{days * 1440}m")), keep
-
-
-def test_the_default_policy_changes_only_while_it_is_empty(http: str, judge: str) -> None:
-    pair = Pair(Endpoint(http, "named"), Endpoint(judge, "named"))
-    create = "CREATE RETENTION POLICY {} ON named DURATION INF REPLICATION 1 DEFAULT".format
-    for text in ["CREATE DATABASE named WITH NAME a"] * 2 + ["CREATE DATABASE named"]:
-        assert not pair.query(text).error, text
-    [found], [expected] = (server.query("SHOW RETENTION POLICIES").rows for server in (pair.tidemark, pair.judge))
-    # The fourth column is the number of replicas, which is 3 in a cluster.
-    assert found[:3] + found[4:] == expected[:3] + expected[4:] == ["a", "0s", "168h0m0s", True]
-    for text in ["CREATE DATABASE named WITH NAME b", "ALTER RETENTION POLICY autogen ON named DURATION 52w"]:
-        assert pair.query(text).error, text
-    assert not pair.query(create("b")).error
-    pair.write(["m v=1 1"])
-    pair.write(["m v=2 2"], rp="b")
-    pair.write(["m v=4 1"], rp="a")
-    assert not pair.query(f"{create('b')}; ALTER RETENTION POLICY b ON named DEFAULT").error
-    # InfluxDB would leave the points under the old name.
-    for text in [create("c"), "ALTER RETENTION POLICY a ON named DEFAULT"]:
-        assert pair.tidemark.query(text).error, text
-    for source, total in [("m", 3), ("b.m", 3), ("a.m", 4)]:
-        assert pair.query(f"SELECT sum(v) FROM {source}", epoch="ns").rows == [[0, total]]
-    assert not pair.query("SHOW FIELD KEYS; SHOW FIELD KEYS FROM b.m; SHOW SERIES").error
 
 
 def test_a_writer_can_drop_series(pair: Pair, sql: Callable[[str], Any]) -> None:

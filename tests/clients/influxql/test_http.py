@@ -103,7 +103,6 @@ def test_what_is_missing_is_refused_by_name(pair: Pair) -> None:
     for text, word in [
         ("SELECT v INTO copy FROM m", "into"),
         (f"CREATE CONTINUOUS QUERY c ON {name} BEGIN SELECT sum(v) INTO s FROM m GROUP BY time(1h) END", "stream"),
-        (f"CREATE RETENTION POLICY week ON {name} DURATION 1w REPLICATION 1", "polic"),
         ("CREATE USER ann WITH PASSWORD 'Secret-123'", "user"),
         ("SELECT holt_winters(mean(v), 1, 1) FROM m GROUP BY time(1h)", "holt_winters"),
         ("SELECT exponential_moving_average(v, 2) FROM m", "exponential_moving_average"),

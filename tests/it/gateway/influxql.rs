@@ -32,6 +32,12 @@ fn deletes_and_drops() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn retention_policies() {
+    run("test_policies.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn parameters_statuses_and_limits() {
     run("test_http.py");
 }
