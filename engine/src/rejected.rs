@@ -19,11 +19,13 @@ pub enum IngestProtocol {
     Kafka,
     /// A file of `tidemark import` or of the console's upload.
     Import,
+    /// InfluxQL's SELECT .. INTO, also in a continuous query.
+    InfluxQl,
 }
 
 impl IngestProtocol {
     /// Every protocol.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Mqtt,
         Self::RuleChain,
         Self::Line,
@@ -32,6 +34,7 @@ impl IngestProtocol {
         Self::Source,
         Self::Kafka,
         Self::Import,
+        Self::InfluxQl,
     ];
 
     /// Its name in the log and in metrics.
@@ -45,6 +48,7 @@ impl IngestProtocol {
             Self::Source => "source",
             Self::Kafka => "kafka",
             Self::Import => "import",
+            Self::InfluxQl => "influxql",
         }
     }
 }

@@ -95,6 +95,11 @@ impl RunningQuery {
 }
 
 impl Registration {
+    /// Keeps the query listed until it is killed.
+    pub async fn killed(self) -> Error {
+        self.query.killed().await
+    }
+
     /// Awaits `start` unless the query is killed first. The query stays listed until its rows end or are dropped.
     pub async fn run(self, start: impl Future<Output = Result<Outcome>>) -> Result<Outcome> {
         let outcome = tokio::select! {

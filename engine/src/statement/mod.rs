@@ -36,7 +36,7 @@ pub use written_delete::DeletePreview;
 pub(crate) use written_delete::WrittenDelete;
 
 use futures::future::BoxFuture;
-use model::{Result, Zone};
+use model::{Error, Result, Zone};
 use query::ast::{Show, Statement};
 use query::parser;
 use routing::Maintenance;
@@ -151,6 +151,17 @@ impl Engine {
             }
             self.running_queries.register(session, cx, sql).run(execution).await
         })
+    }
+
+    /// Lists work that is more than one query in SHOW QUERIES, until the result is dropped. The result completes upon
+    /// KILL QUERY, with the error for the client.
+    pub fn list_query(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        text: &str,
+    ) -> BoxFuture<'static, Error> {
+        Box::pin(self.running_queries.register(session, cx, text).killed())
     }
 
     /// Runs a statement that is given as a syntax tree.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use engine::{Engine, Outcome, RequestMemory, ResultSender, ResultStream, Session};
@@ -41,6 +42,8 @@ pub(crate) struct Context {
     pub queue: Arc<ResultSender<Bytes>>,
     /// What SHOW QUERIES lists for the current statement.
     description: String,
+    /// Whether it lists the statement as a whole, instead of each of its queries.
+    is_listed: AtomicBool,
     warnings: Mutex<Vec<String>>,
 }
 
@@ -59,6 +62,7 @@ impl Context {
             regex_memory,
             queue: Arc::new(queue),
             description: String::new(),
+            is_listed: AtomicBool::new(false),
             warnings: Mutex::default(),
         })
     }
@@ -74,12 +78,22 @@ impl Context {
     /// Sets the text that SHOW QUERIES lists from now on.
     pub fn describe(&mut self, description: String) {
         self.description = description;
+        *self.is_listed.get_mut() = false;
+    }
+
+    /// Lists the current statement as one query, for as long as the result lives. That completes upon KILL QUERY.
+    pub fn list_statement(&self) -> BoxFuture<'static, Error> {
+        self.is_listed.store(true, Ordering::Relaxed);
+        self.engine.list_query(&self.session, &self.engine.context(None, Zone::UTC), &self.description)
     }
 
     /// Runs a statement of the dialect in the user's session. `zone` is that of its windows.
     pub fn execute(&self, statement: Statement, zone: Zone) -> BoxFuture<'_, Result<Outcome>> {
         Box::pin(async move {
             let cx = self.engine.context(None, zone);
+            if self.is_listed.load(Ordering::Relaxed) {
+                return self.engine.execute_parsed(&self.session, &cx, statement).await;
+            }
             self.engine.execute_listed(&self.session, &cx, &self.description, statement).await
         })
     }

@@ -163,6 +163,11 @@ struct Lengths {
 
 /// The calls of a decoder.
 impl Chunk {
+    /// Reads strings and tags as InfluxDB's own routes do. Call it before the first point.
+    pub const fn use_influxdb_types(&mut self) {
+        (self.has_typed_strings, self.reads_number_tags) = (true, true);
+    }
+
     /// Whether the decoder must stop before the next point.
     #[must_use]
     pub fn is_full(&self) -> bool {

@@ -30,13 +30,33 @@ impl<'a> Scalar<'a> {
         Self::bits(DataType::Double, value.to_bits())
     }
 
+    /// A BIGINT.
+    #[must_use]
+    pub const fn bigint(value: i64) -> Self {
+        Self::bits(DataType::BigInt, value.cast_unsigned())
+    }
+
+    /// A BIGINT UNSIGNED.
+    #[must_use]
+    pub const fn ubigint(value: u64) -> Self {
+        Self::bits(DataType::UBigInt, value)
+    }
+
+    /// A BOOL.
+    #[must_use]
+    pub fn boolean(value: bool) -> Self {
+        Self::bits(DataType::Bool, value.into())
+    }
+
     /// An NCHAR.
     #[must_use]
     pub fn nchar(text: Cow<'a, str>) -> Self {
         Self { data_type: DataType::NChar(length(text.chars().count())), data: Data::Text(text) }
     }
 
-    pub(crate) fn varchar(text: Cow<'a, str>) -> Self {
+    /// A VARCHAR.
+    #[must_use]
+    pub fn varchar(text: Cow<'a, str>) -> Self {
         Self { data_type: DataType::Varchar(length(text.len())), data: Data::Text(text) }
     }
 

@@ -81,6 +81,7 @@ impl<'a> PointLog<'a> {
             _ if sender.is_some_and(|sender| sender.is_producer) => IngestProtocol::Kafka,
             _ if sender.is_some() => IngestProtocol::Source,
             "line" => IngestProtocol::Line,
+            "influxql" => IngestProtocol::InfluxQl,
             "telnet" | "json" => IngestProtocol::OpenTsdb,
             _ => IngestProtocol::Prometheus,
         };

@@ -24,6 +24,7 @@ pub(crate) struct Checked {
     time_column: String,
     /// Without `time`, and with constants folded.
     fields: Vec<Field>,
+    has_target: bool,
     condition: Where,
     /// Whether this or an outer statement has an upper bound on time.
     has_end: bool,
@@ -57,6 +58,7 @@ impl Checked {
         let checked = Self {
             time_column,
             fields,
+            has_target: select.has_target,
             condition,
             has_end: has_end || own_interval.is_some(),
             dimensions: select.dimensions.clone(),
@@ -70,7 +72,7 @@ impl Checked {
             plan_bytes: outer.map_or_else(Arc::default, |outer| Arc::clone(&outer.plan_bytes)),
         };
         let has_calls = checked.check_fields(select.place)?;
-        let drops_nulls = outer.is_some() && has_calls && select.fill == Fill::Null;
+        let drops_nulls = (outer.is_some() || select.has_target) && has_calls && select.fill == Fill::Null;
         Ok(Self { fill: if drops_nulls { Fill::None } else { select.fill }, ..checked })
     }
 
@@ -80,7 +82,7 @@ impl Checked {
         let Grouping { dimensions, selectable } = self.grouping(&names, regexes)?;
         let listed = names.listed(&selectable);
         let mut columns = Columns::new(Items::new(self, Some(&names)), &listed, regexes, &self.plan_bytes);
-        self.fields.iter().try_for_each(|field| columns.add(field))?;
+        self.fields.iter().try_for_each(|field| columns.add(field, self.has_target))?;
         let exports = columns.exports(&dimensions);
         let named = columns.take_named();
         let Items { calls, keys, .. } = columns.items;

@@ -38,7 +38,7 @@ impl<'a> Columns<'a> {
         Self { items, listed, regexes, plan_bytes, columns: Vec::new() }
     }
 
-    pub fn add(&mut self, field: &Field) -> Result<()> {
+    pub fn add(&mut self, field: &Field, has_target: bool) -> Result<()> {
         let item = &field.expr;
         let name = field.alias.clone().unwrap_or_else(|| default_name(item));
         let (function, operand) = innermost(item);
@@ -46,8 +46,13 @@ impl<'a> Columns<'a> {
             let column = self.column(item, None, name)?;
             self.columns.push((column, field.alias.is_some()));
             for extra in Written::of(item).map(Written::extra_columns).unwrap_or_default() {
-                let column = self.column(extra, None, default_name(extra))?;
-                self.columns.push((Column { listed: false, ..column }, false));
+                let name = default_name(extra);
+                let tag = has_target.then(|| Expr {
+                    kind: ExprKind::Name { name: name.clone(), cast: Some(Cast::Tag) },
+                    place: extra.place,
+                });
+                let column = self.column(tag.as_ref().unwrap_or(extra), None, name)?;
+                self.columns.push((Column { listed: false, is_written_as_tag: has_target, ..column }, false));
             }
             return Ok(());
         };
@@ -91,7 +96,7 @@ impl<'a> Columns<'a> {
     fn column(&mut self, item: &Expr, expansion: Option<&Key>, name: String) -> Result<Column> {
         self.charge(COLUMN_BYTES + name.len() + size(item), item.place)?;
         let (expr, kind) = self.items.translate(item, expansion)?;
-        Ok(Column { name, expr, kind, listed: true })
+        Ok(Column { name, expr, kind, listed: true, is_written_as_tag: false })
     }
 
     fn charge(&self, bytes: usize, place: Place) -> Result<()> {
@@ -119,7 +124,7 @@ impl<'a> Columns<'a> {
             fixed.map(|(column, _)| (column.name.clone(), 1)).cold_collect();
         let mut named = Vec::with_capacity(self.columns.len());
         for (mut column, is_fixed) in self.columns.drain(..) {
-            if !is_fixed {
+            if !is_fixed && !column.is_written_as_tag {
                 let base = column.name.clone();
                 while next_suffixes.contains_key(&column.name)
                     && let Some(suffix) = next_suffixes.get_mut(&base)

@@ -30,7 +30,7 @@ pub(crate) struct Plan {
     pub interval: Option<Interval>,
     /// The tags of `GROUP BY`, sorted and without duplicates. A name that is no tag has the value `''`.
     pub dimensions: Vec<String>,
-    /// In a subquery with calls, `fill(null)` has become `fill(none)`.
+    /// In a subquery or a SELECT .. INTO with calls, `fill(null)` has become `fill(none)`.
     pub fill: Fill,
     /// A subquery does not inherit it.
     pub zone: Zone,
@@ -51,6 +51,8 @@ pub(crate) struct Column {
     pub(super) kind: Kind,
     /// Whether an outer wildcard finds it. It does not find the extra columns of `top` and `bottom`.
     pub(super) listed: bool,
+    /// Whether it is such an extra column in a SELECT .. INTO. It then has the name of its tag, which a field may have too.
+    pub is_written_as_tag: bool,
 }
 
 /// Where an outer statement finds a key in a subquery's rows.

@@ -8,6 +8,7 @@ mod budget;
 mod calls;
 mod cursor;
 mod faults;
+mod feed;
 mod job;
 mod open;
 mod raw;
@@ -22,6 +23,7 @@ use model::Result;
 
 use self::budget::Budget;
 use self::cursor::Cursor;
+pub(crate) use self::feed::Consumer;
 use self::job::Job;
 use self::open::Opener;
 use self::store::Database;
@@ -36,6 +38,28 @@ pub(crate) fn run<'a>(
     select: &'a Select,
     output: &'a mut Output,
 ) -> BoxFuture<'a, Result<()>> {
+    run_to(cx, select, Destination::Response(output))
+}
+
+/// Gives the series of one statement to `consumer`.
+pub(crate) fn run_for<'a>(
+    cx: &'a Context,
+    select: &'a Select,
+    consumer: &'a mut dyn Consumer,
+) -> BoxFuture<'a, Result<()>> {
+    run_to(cx, select, Destination::Consumer(consumer))
+}
+
+enum Destination<'a> {
+    Response(&'a mut Output),
+    Consumer(&'a mut dyn Consumer),
+}
+
+fn run_to<'a>(
+    cx: &'a Context,
+    select: &'a Select,
+    destination: Destination<'a>,
+) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
         let mut memory = cx.memory().await?;
         let budget = Budget::new(Box::new(move |bytes| memory.resize(bytes)));
@@ -43,7 +67,14 @@ pub(crate) fn run<'a>(
         let job = Job::new(&mut store, &budget, select, cx.now_ns).await?;
         let opener = Opener { store: &store, budget: &budget, outermost: &job.plan };
         let mut cursor = opener.statement(&job).await?;
-        write(&job.plan, &mut *cursor, output).await?;
+        match destination {
+            Destination::Response(output) => write(&job.plan, &mut *cursor, output).await?,
+            Destination::Consumer(consumer) => {
+                feed::warn_of_skipped_fields(cx, &job, store.measurements())?;
+                consumer.begin(&job.plan, store.measurements())?;
+                feed::feed(&mut *cursor, consumer).await?;
+            }
+        }
         budget.faults().into_iter().for_each(|fault| cx.warn(fault.warning()));
         Ok(())
     })

@@ -93,6 +93,11 @@ impl<'c> Database<'c> {
         Self { cx, measurements: Vec::new() }
     }
 
+    /// Those that were found, by their ids.
+    pub fn measurements(&self) -> &[Measurement] {
+        &self.measurements
+    }
+
     /// The read of a request, and which of its series to keep.
     async fn prepare<'a>(&'a self, request: Request<'a>) -> Result<(Read<'a>, Option<Kept>)> {
         let (plan, paged_by) = (request.plan, request.outermost.dimensions.as_slice());

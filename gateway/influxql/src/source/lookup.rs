@@ -231,6 +231,14 @@ fn in_policy(
     stable.folds_names.then_some(Measurement { policy: None, ..measurement })
 }
 
+/// A database on which the user has WRITE.
+pub(crate) fn writable(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
+    let found = cx.engine.require_write(&cx.session, database).and_then(|()| {
+        cx.engine.metadata().catalog().database(database).map(|found| Arc::clone(&found.info))
+    });
+    found.map_err(|error| cx.engine.retry_if_stale(database_error(error, database)))
+}
+
 fn database_error(error: Error, database: &str) -> Error {
     if error.code() != Code::DatabaseNotExist {
         return error;

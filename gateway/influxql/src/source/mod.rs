@@ -29,7 +29,7 @@ mod tree;
 
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
-pub(crate) use lookup::{check_count, has_points, measurements, policies};
+pub(crate) use lookup::{check_count, has_points, measurements, policies, writable};
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;
 pub(crate) use request::{Aggregates, Batch, Points, Read};

@@ -175,6 +175,8 @@ pub struct Target {
 pub struct Select {
     /// Not empty.
     pub fields: Vec<Field>,
+    /// Whether it is the statement of a [`SelectInto`].
+    pub has_target: bool,
     /// Not empty.
     pub sources: Vec<Source>,
     pub condition: Option<Expr>,

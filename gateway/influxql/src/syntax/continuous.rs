@@ -26,6 +26,7 @@ impl Parser<'_> {
         let mut select = self.select_list()?;
         self.expect("INTO")?;
         let target = self.target()?;
+        select.has_target = true;
         self.after_select_list(&mut select)?;
         if select.interval_ns().is_none() && select.fields.iter().any(|field| has_call(&field.expr)) {
             let hint = "add an interval, as in GROUP BY time(1h), *";

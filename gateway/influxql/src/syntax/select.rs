@@ -14,6 +14,7 @@ impl Parser<'_> {
     pub(super) fn select_statement(&mut self) -> Result<Statement> {
         let mut select = self.select_list()?;
         let target = self.after("INTO", Self::target)?;
+        select.has_target = target.is_some();
         self.after_select_list(&mut select)?;
         Ok(match target {
             Some(target) => Statement::SelectInto(Box::new(SelectInto { target, select })),
@@ -44,6 +45,7 @@ impl Parser<'_> {
         self.is_in_select_list = false;
         Ok(Box::new(Select {
             fields,
+            has_target: false,
             sources: Vec::new(),
             condition: None,
             dimensions: Vec::new(),

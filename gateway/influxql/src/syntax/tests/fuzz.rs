@@ -169,7 +169,7 @@ impl Generator {
         }
         let [database, policy, name] = [(); 3].map(|()| self.maybe(Self::name));
         let target = Target { database, policy, name, place: Place::default() };
-        let mut into = SelectInto { target, select };
+        let mut into = SelectInto { target, select: Box::new(Select { has_target: true, ..*select }) };
         if self.below(2) == 0 {
             return (into.to_string(), Statement::SelectInto(Box::new(into)));
         }
@@ -188,6 +188,7 @@ impl Generator {
     fn select(&mut self, depth: usize) -> Select {
         Select {
             fields: self.several(1, |this| Field { expr: this.item(3), alias: this.maybe(Self::name) }),
+            has_target: false,
             sources: self.several(1, |this| this.source(depth)),
             condition: self.maybe(|this| this.condition(3)),
             dimensions: self.several(0, Self::dimension),
