@@ -101,7 +101,7 @@ def test_bound_parameters_stay_values(pair: Pair) -> None:
 def test_what_is_missing_is_refused_by_name(pair: Pair) -> None:
     name = pair.tidemark.database
     for text, word in [
-        ("SELECT v INTO copy FROM m", "into"),
+        ("SELECT v FROM (SELECT v INTO copy FROM m)", "into"),
         (f"CREATE CONTINUOUS QUERY c ON {name} BEGIN SELECT sum(v) INTO s FROM m GROUP BY time(1h) END", "stream"),
         (f"CREATE RETENTION POLICY week ON {name} DURATION 1w REPLICATION 1", "polic"),
         ("CREATE USER ann WITH PASSWORD 'Secret-123'", "user"),

@@ -140,3 +140,22 @@ def test_influxql_counts_only_her_series_and_lists_only_her_policies(http, sql):
     for login, count in [(ANN, 1), (ROOT, 2)]:
         [result] = answer(login, "SHOW TAG VALUES CARDINALITY FROM meters WITH KEY = site")
         assert [series["values"] for series in result["series"]] == [[[count]]], result
+
+
+def test_select_into_copies_only_her_series(http, sql):
+    def copy(login, target):
+        statement = f"SELECT * INTO {target} FROM /.*/ GROUP BY *"
+        return requests.post(f"http://{http}/query", {"db": "plant", "q": statement}, auth=login)
+
+    def copied(login):
+        sql("CREATE DATABASE copies VGROUPS 1")
+        try:
+            sql("GRANT WRITE ON copies.* TO ann")
+            answer = copy(login, "copies..:MEASUREMENT").text
+            statements = {"db": "copies", "q": "SELECT * FROM /.*/; SHOW FIELD KEYS"}
+            return answer, requests.get(f"http://{http}/query", statements, auth=ROOT).text
+        finally:
+            sql("DROP DATABASE copies")
+
+    assert_filtered(copied)
+    assert copy(ANN, "meters").status_code == 403

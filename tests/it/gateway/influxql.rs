@@ -20,6 +20,12 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn select_into() {
+    run("test_into.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn deletes_and_drops() {
     run("test_changes.py");
 }
