@@ -24,6 +24,7 @@ pub(crate) struct Checked {
     time_column: String,
     /// Without `time`, and with constants folded.
     fields: Vec<Field>,
+    has_target: bool,
     condition: Where,
     /// The times that this and all outer statements allow.
     pub reach: TimeRange,
@@ -59,6 +60,7 @@ impl Checked {
         let checked = Self {
             time_column,
             fields,
+            has_target: select.has_target,
             reach: outer.map_or(condition.time, |outer| outer.reach.intersect(condition.time)),
             condition,
             has_end: has_end || own_interval.is_some(),
@@ -73,7 +75,7 @@ impl Checked {
             plan_bytes: outer.map_or_else(Arc::default, |outer| Arc::clone(&outer.plan_bytes)),
         };
         let has_calls = checked.check_fields(select.place)?;
-        let drops_nulls = outer.is_some() && has_calls && select.fill == Fill::Null;
+        let drops_nulls = (outer.is_some() || select.has_target) && has_calls && select.fill == Fill::Null;
         Ok(Self { fill: if drops_nulls { Fill::None } else { select.fill }, ..checked })
     }
 
@@ -83,7 +85,7 @@ impl Checked {
         let Grouping { dimensions, selectable } = self.grouping(&names, regexes)?;
         let listed = names.listed(&selectable);
         let mut columns = Columns::new(Items::new(self, Some(&names)), &listed, regexes, &self.plan_bytes);
-        self.fields.iter().try_for_each(|field| columns.add(field))?;
+        self.fields.iter().try_for_each(|field| columns.add(field, self.has_target))?;
         let exports = columns.exports(&dimensions);
         let named = columns.take_named();
         let Items { calls, keys, .. } = columns.items;
