@@ -111,13 +111,14 @@ def test_an_empty_policy_gives_empty_results(new: Pair) -> None:
         "SELECT count(v) FROM {}./.*/",
         "SELECT v FROM {}.absent",
         "SHOW FIELD KEYS FROM {}.m",
+        "SHOW SERIES FROM {}.m",
         "SHOW SERIES FROM {}.m WHERE time > 0",
     ]:
         assert new.query(text.format("empty")).series == []
         assert not new.query(text.format("full")).error
         assert str(new.query(text.format("absent")).error).startswith("retention policy not found: absent")
     assert new.query("SELECT v FROM m", rp="empty").series == []
-    for text in ["SHOW SERIES FROM empty.m", "SHOW TAG KEYS FROM empty.m", "SHOW TAG VALUES FROM empty.m WITH KEY = h"]:
+    for text in ["SHOW TAG KEYS FROM empty.m", "SHOW TAG VALUES FROM empty.m WITH KEY = h"]:
         assert not new.query(text).error
 
 
@@ -155,7 +156,7 @@ def test_less_than_a_day_is_raised(new: Pair) -> None:
 def test_points_stay_in_their_policy_when_the_default_changes(new: Pair) -> None:
     run(new, "CREATE DATABASE $d")
     new.write(aged(1))
-    contents = "SELECT v FROM m; SELECT v FROM autogen.m; SELECT v FROM b.m; SHOW FIELD KEYS; SHOW SERIES"
+    contents = "SELECT v FROM m; SELECT v FROM autogen.m; SELECT v FROM b.m; SHOW FIELD KEYS; SHOW SERIES FROM b.m"
     for age, text in enumerate(
         [
             create("b", "30d", "DEFAULT"),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::Result;
 
-use super::{condition, in_one_policy, positions, searched_range, tables, write};
+use super::{condition, has_rows, in_one_policy, positions, searched_range, tables, write};
 use crate::context::Context;
 use crate::output::Output;
 use crate::scalar::Value;
@@ -20,8 +20,11 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
     let time = condition::time_range(cx, show)?;
     let from: Vec<ast::Measurement> = match time {
         Some(_) => in_one_policy(cx, show),
-        None => show.from.iter().map(|source| ast::Measurement { policy: None, ..source.clone() }).collect(),
+        None => in_all_policies(cx, show).await?,
     };
+    if from.is_empty() && !show.from.is_empty() {
+        return Ok(());
+    }
     let measurements = source::measurements(cx, show.database.as_deref(), &from, Purpose::Show).await?;
     let (mut all, mut memory) = (Vec::<Arc<str>>::new(), cx.memory().await?);
     let searched = time.or(searched_range(&measurements));
@@ -45,6 +48,29 @@ pub(super) async fn run(cx: &Context, show: &Show, output: &mut Output) -> Resul
     }
     let rows = Vec::from_iter(all.into_iter().map(Value::String));
     write(output, "", &["key"], &rows, show.rows).await
+}
+
+/// The sources without their policies. As in InfluxDB, one that names a policy without points is left out.
+async fn in_all_policies(cx: &Context, show: &Show) -> Result<Vec<ast::Measurement>> {
+    let mut from = Vec::new();
+    for source in &show.from {
+        if source.policy.is_none() || policy_has_rows(cx, show, source).await? {
+            from.push(ast::Measurement { policy: None, ..source.clone() });
+        }
+    }
+    Ok(from)
+}
+
+async fn policy_has_rows(cx: &Context, show: &Show, source: &ast::Measurement) -> Result<bool> {
+    let name = ast::MeasurementName::Regex(ast::Regex { text: ".".to_owned(), place: source.place });
+    let all = [ast::Measurement { name, ..source.clone() }];
+    let measurements = source::measurements(cx, show.database.as_deref(), &all, Purpose::Show).await?;
+    for measurement in &measurements {
+        if has_rows(cx, measurement, searched_range(&measurements)).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The distinct series, ordered by the tags that they have: by the first one's key, then by its value, and so on.
