@@ -6,6 +6,7 @@ It sends its statements to `node`, checks their effect, and drops what it has cr
 import json
 import time
 from hashlib import sha256
+from urllib.parse import urlencode
 
 from nodes import NEW
 from waiting import eventually, note, wait_until
@@ -44,6 +45,37 @@ def database_options(cluster, node):
         answer = json.loads(other.request("/query?q=SHOW+RETENTION+POLICIES+ON+yearly"))
         assert [row[0] for row in answer["results"][0]["series"][0]["values"] if row[-1]] == ["one_year"]
     node.sql("DROP DATABASE yearly")
+
+
+def influxql(node, statement):
+    return json.loads(node.request(f"/query?{urlencode({'db': 'sampled', 'q': statement})}", b""))["results"][0]
+
+
+@feature
+def downsampling(cluster, node):
+    node.sql("CREATE DATABASE sampled VGROUPS 1 REPLICA 3")
+    statements = [
+        "CREATE RETENTION POLICY brief ON sampled DURATION 2d REPLICATION 1",
+        "CREATE CONTINUOUS QUERY hourly ON sampled BEGIN SELECT mean(v) INTO means FROM m GROUP BY time(1h) END",
+    ]
+    if min(cluster.formats()) < NEW.level:
+        for other in cluster.running(NEW):
+            for statement in statements:
+                assert "needs cluster level 12" in influxql(other, statement)["error"]
+    else:
+        for statement in statements:
+            assert "error" not in influxql(node, statement)
+        old_ms = time.time_ns() // 1_000_000 - 5 * 86_400_000
+        for policy in ("autogen", "month"):
+            node.request(f"/write?db=sampled&precision=ms&rp={policy}", f"m v=1 {old_ms}")
+        assert "error" not in influxql(node, "ALTER RETENTION POLICY month ON sampled DURATION 3d")
+
+        def check():
+            for other in cluster.nodes:
+                assert other.sql("SELECT `_rp` FROM sampled.m") == [{"_rp": None}]
+
+        eventually(check)
+    node.sql("DROP DATABASE sampled")
 
 
 @feature

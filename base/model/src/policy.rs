@@ -106,3 +106,73 @@ impl Policies {
         self.default.take_if(|default| default == new);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DatabaseChange::{DefaultPolicy, DropPolicy, KeepMinutes, SetPolicy, UsePolicy};
+    use crate::{DatabaseChange, DatabaseOptions, TableUid};
+
+    const DAY: u64 = 24 * 60;
+
+    fn set(name: &str, minutes: u64) -> DatabaseChange {
+        SetPolicy(RetentionPolicy { duration_ns: Some(minutes * MINUTE_NS), ..RetentionPolicy::new(name) })
+    }
+
+    /// A database with KEEP 30d, after `changes`.
+    fn after(changes: &[DatabaseChange]) -> DatabaseOptions {
+        let mut options = DatabaseOptions { keep_minutes: [30 * DAY; 3], ..DatabaseOptions::default() };
+        changes.iter().for_each(|change| change.apply(&mut options));
+        options.check_keep().and(options.check_policies()).unwrap();
+        options
+    }
+
+    fn days<const N: usize>(changes: &[DatabaseChange], policies: [&str; N]) -> [u64; N] {
+        let options = after(changes);
+        policies.map(|policy| options.policy_keep_minutes(policy) / DAY)
+    }
+
+    #[test]
+    fn a_longer_policy_raises_keep_and_leaves_the_stored_ones_as_they_are() {
+        let changes = [SetPolicy(RetentionPolicy::new("plain")), set("hour", 60), set("year", 365 * DAY)];
+        assert_eq!(days(&changes, ["", "plain", "hour", "year", "unstored"]), [30, 30, 1, 365, 365]);
+        assert_eq!(days(&[set("all", 0)], ["", "all"]), [30, 365_000]);
+    }
+
+    #[test]
+    fn only_keep_shortens_other_policies() {
+        let changes = [set("year", 365 * DAY), set("autogen", 2 * DAY), KeepMinutes([90 * DAY; 3])];
+        assert_eq!(days(&changes[..2], ["", "year", "unstored"]), [2, 365, 365]);
+        assert_eq!(days(&changes, ["", "year", "unstored"]), [2, 90, 90]);
+    }
+
+    #[test]
+    fn choosing_the_default_moves_no_rows() {
+        let changes = [set("week", 7 * DAY), UsePolicy("week".into()), DropPolicy("week".into())];
+        let chosen = after(&changes[..2]);
+        assert_eq!((chosen.default_policy_name(), chosen.untagged_policy_name()), ("week", "autogen"));
+        assert_eq!(days(&changes[..2], ["", "week"]), [30, 7]);
+        assert_eq!(after(&changes).default_policy_name(), "autogen");
+    }
+
+    #[test]
+    fn a_rename_never_shortens_the_untagged_rows() {
+        for (name, expected) in [("new", 10), ("week", 10), ("year", 365)] {
+            let stored = [set("autogen", 10 * DAY), set("week", 7 * DAY), set("year", 365 * DAY)];
+            let changes = [&stored[..], &[DefaultPolicy(name.into())]].concat();
+            assert_eq!(days(&changes, ["", name]), [expected; 2]);
+            assert!(after(&changes).policies.get("autogen").is_none());
+        }
+        let changes = [set("week", 7 * DAY), DropPolicy("autogen".into()), DefaultPolicy("week".into())];
+        assert_eq!(days(&changes, [""]), [30]);
+    }
+
+    #[test]
+    fn the_digest_follows_the_durations_that_apply() {
+        let digest = |changes: &[DatabaseChange]| after(changes).keep_digest(TableUid(1));
+        assert_eq!(digest(&[set("a", 30 * DAY)]), digest(&[]));
+        for other in [set("a", 8 * DAY), set("b", 7 * DAY), UsePolicy("a".into())] {
+            assert_ne!(digest(&[set("a", 7 * DAY)]), digest(&[other]));
+        }
+    }
+}

@@ -175,6 +175,7 @@ impl Engine {
             let cascades = statement.cascades();
             let mapping_note = self.mapping_note(session, cx, &statement);
             let keep_notes = self.keep_notes_before(session, &statement);
+            let policy_note = self.policy_note(&statement);
             let results_notes = match &statement {
                 Statement::DropTables(tables) => self.drop_results_notes(session, cx, tables).await,
                 _ => Vec::new(),
@@ -189,7 +190,7 @@ impl Engine {
             if let Some(before) = keep_notes {
                 outcome = outcome.map(|outcome| self.with_keep_notes(session, &before, outcome));
             }
-            for note in mapping_note.iter().chain(&results_notes) {
+            for note in mapping_note.iter().chain(&policy_note).chain(&results_notes) {
                 outcome = outcome.map(|outcome| outcome.with_note(note));
             }
             let mut outcome = outcome?;

@@ -1,6 +1,6 @@
-//! Notes that name the streams whose windows a new KEEP cannot hold.
+//! Notes on a new KEEP: the streams whose windows it cannot hold, and the retention policies that it cuts short or misses.
 
-use model::DatabaseChange;
+use model::{DatabaseChange, minutes_text};
 use query::ast::{AlterTable, Statement};
 
 use crate::engine::Engine;
@@ -11,9 +11,9 @@ impl Engine {
     /// The notes that apply before the statement. `None` if it sets no KEEP.
     pub(super) fn keep_notes_before(&self, session: &Session, statement: &Statement) -> Option<Vec<String>> {
         let sets_keep = match statement {
-            Statement::AlterDatabase { changes, .. } => {
-                changes.iter().any(|change| matches!(change, DatabaseChange::KeepMinutes(_) | DatabaseChange::SetPolicy(_)))
-            }
+            Statement::AlterDatabase { changes, .. } => changes.iter().any(|change| {
+                matches!(change, DatabaseChange::KeepMinutes(_) | DatabaseChange::SetPolicy(_))
+            }),
             Statement::AlterTable { change: AlterTable::Options(options), .. } => {
                 options.keep_minutes.is_some()
             }
@@ -29,6 +29,35 @@ impl Engine {
             .iter()
             .filter(|line| !before.contains(line))
             .fold(outcome, |outcome, line| outcome.with_note(line))
+    }
+
+    /// What ALTER DATABASE .. KEEP does to the policies that have their own duration. Call it before the statement.
+    pub(super) fn policy_note(&self, statement: &Statement) -> Option<String> {
+        let Statement::AlterDatabase { name, changes } = statement else { return None };
+        let mut keep = None;
+        for change in changes {
+            match change {
+                DatabaseChange::KeepMinutes([.., last]) => keep = Some(*last),
+                // InfluxQL has its own warnings.
+                DatabaseChange::SetPolicy(_) => return None,
+                _ => {}
+            }
+        }
+        let (keep, catalog) = (keep?, self.cache.catalog());
+        let options = &catalog.database(name).ok()?.info.options;
+        let own = options.policies.list.iter().filter(|policy| policy.duration_ns.is_some());
+        let names = own.map(|policy| policy.name.as_str());
+        let cut = Vec::from_iter(names.filter(|name| options.policy_keep_minutes(name) > keep));
+        if !cut.is_empty() {
+            let (keep, names) = (minutes_text(keep), cut.join(", "));
+            return Some(format!("KEEP also shortens these retention policies to {keep}: {names}"));
+        }
+        let untagged = options.policies.get(options.untagged_policy_name())?;
+        let minutes = minutes_text(untagged.minutes().filter(|minutes| *minutes < keep)?);
+        Some(format!(
+            "the retention policy {} still keeps its rows for {minutes}: change that with ALTER RETENTION POLICY in InfluxQL",
+            untagged.name
+        ))
     }
 
     fn short_keep_notes(&self, session: &Session) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! `ins_databases`.
 
 use futures::future::join_all;
-use model::{Result, minutes_text};
+use model::{DatabaseOptions, Result, minutes_text};
 
 use super::names::table_names;
 use super::table::{Cell, Kind, SystemTable};
@@ -40,6 +40,7 @@ impl Engine {
             ("tsdb_pagesize", Kind::Int),
             ("keep_time_offset", Kind::Int),
             ("wal_unread_period", Kind::Int),
+            ("retention_policies", Kind::Text),
         ]);
         for name in ["information_schema", "performance_schema"] {
             let tables = table_names(name).len();
@@ -85,10 +86,25 @@ impl Engine {
                 o.tsdb_pagesize_kib.into(),
                 o.keep_time_offset_hours.into(),
                 o.wal.unread_period_s.into(),
+                policies_text(o).into(),
             ]);
         }
         table
     }
+}
+
+/// The stored retention policies with the time for which each keeps its points, such as `'raw' 7d DEFAULT, 'totals' 365d`.
+/// `None` if KEEP and DEFAULT_POLICY say it all.
+fn policies_text(options: &DatabaseOptions) -> Option<String> {
+    let is_plain = |name: &str| {
+        name == options.untagged_policy_name() && options.policy_keep_minutes(name) == options.keep_minutes[2]
+    };
+    let names = || options.policies.list.iter().map(|policy| policy.name.as_str());
+    let text = |name: &str| {
+        let default = if name == options.default_policy_name() { " DEFAULT" } else { "" };
+        format!("{} {}{default}", model::quote_text(name), minutes_text(options.policy_keep_minutes(name)))
+    };
+    (!names().all(is_plain)).then(|| Vec::from_iter(names().map(text)).join(", "))
 }
 
 /// The three tiers of KEEP, given in minutes, as SQL text.

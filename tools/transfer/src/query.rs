@@ -1,4 +1,4 @@
-//! Small requests: results as values, a database's tables, the server's zone, and a database's default policy.
+//! Small requests: results as values, a database's tables, the server's zone, and a database's retention policies.
 
 use client::{Connection, value_at};
 use model::{Code, Error, ErrorKind, Result, Value, quote_name, quote_text};
@@ -65,6 +65,19 @@ pub(crate) fn default_policy(definition: &str) -> Result<String> {
         Statement::CreateDatabase { options, .. } => Ok(options.untagged_policy_name().to_owned()),
         _ => Err(Error::internal("the definition of a database is not a CREATE DATABASE statement")),
     }
+}
+
+/// A note if the database has retention policies, which SQL cannot create. `done` is what they are not.
+pub(crate) async fn policies_note(connection: &Connection, database: &str, done: &str) -> Option<String> {
+    let name = quote_text(database);
+    let sql = format!("SELECT retention_policies FROM information_schema.ins_databases WHERE name = {name}");
+    // An older server has neither the column nor the policies.
+    let rows = values(connection, &sql).await.ok()?;
+    let [Value::Text(policies)] = rows.first()?.as_slice() else { return None };
+    Some(format!(
+        "the retention policies of {database} are not {done}, only their points: {policies}; create them in the target \
+         with CREATE RETENTION POLICY in InfluxQL, or all points stay for its KEEP"
+    ))
 }
 
 /// `None` if the database is missing, or the user cannot see it.

@@ -1,19 +1,36 @@
-//! KEEP of super tables and tables, and the record of what expiry has deleted.
+//! KEEP of super tables and tables, the durations of retention policies, and the record of what expiry has deleted.
 
 use std::collections::BTreeMap;
 
-use model::{CacheModel, Code, KeepChange};
+use model::{CacheModel, Code, DatabaseChange, KeepChange, RetentionPolicy};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::cluster::Cluster;
 use super::*;
-use crate::propose::expire_tables::{Losses, Survey, bucket_cut_offs};
+use crate::propose::expire_tables::{Losses, RUNS_MAX, Survey, bucket_cut_offs};
 
 const DAY_MS: i64 = 86_400_000;
 const DAY_MINUTES: u64 = 1_440;
 const BUCKET_MS: i64 = 10 * DAY_MS;
 const CHILDREN: [&str; 3] = ["a", "b", "c"];
+/// The first is the untagged one. The second is what [`rows`] gives a table in zone 1.
+const POLICIES: [&str; 4] = ["autogen", "z1", "z2", "z3"];
+
+/// The super table, with its second tag as `_rp`.
+async fn with_policy_tag(vnode: &Vnode) {
+    let mut stable = meter();
+    model::POLICY_TAG.clone_into(&mut Arc::make_mut(&mut stable.schema).tags[1].name);
+    vnode.apply_stable(StableDdl::Create(stable), Origin::Client).await.unwrap();
+}
+
+/// With 0 days, the policy follows KEEP.
+fn set_policy(database: &mut DatabaseInfo, vnode: &Vnode, name: &str, days: u64) {
+    let duration_ns = (days > 0).then_some(days * DAY_MINUTES * 60_000_000_000);
+    DatabaseChange::SetPolicy(RetentionPolicy { duration_ns, ..RetentionPolicy::new(name) })
+        .apply(&mut database.options);
+    vnode.alter(Arc::new(database.clone()));
+}
 
 /// Gives `name`, or else the super table, a KEEP.
 pub(super) fn set_keep(database: &mut DatabaseInfo, vnode: &Vnode, name: &str, days: u64) {
@@ -36,8 +53,10 @@ struct World {
     vnode: Arc<Vnode>,
     /// Times are relative to the start.
     now: i64,
-    /// KEEP in days by name, with that of the database under "".
+    /// KEEP in days by name, with that of the database under "", and the durations of policies.
     keeps: BTreeMap<&'static str, i64>,
+    /// The policy of each child that has left "z1".
+    policies: BTreeMap<&'static str, &'static str>,
     stored: BTreeMap<(&'static str, i64), i32>,
     lost: BTreeMap<&'static str, Vec<i64>>,
 }
@@ -48,9 +67,10 @@ impl World {
         database.options.cache_model = CacheModel::Both;
         clock.pause_expiry(true);
         let vnode = try_open(dir.path(), &clock, database.clone()).await.unwrap();
-        with_meter(&vnode).await;
+        with_policy_tag(&vnode).await;
+        let policies = BTreeMap::new();
         let (keeps, stored, lost) = (BTreeMap::from([("", 3_650)]), BTreeMap::new(), BTreeMap::new());
-        let mut world = Self { dir, clock, database, vnode, now: 0, keeps, stored, lost };
+        let mut world = Self { dir, clock, database, vnode, now: 0, keeps, policies, stored, lost };
         for name in CHILDREN {
             world.write(name, 0, 0).await;
         }
@@ -59,6 +79,7 @@ impl World {
 
     fn keep_days(&self, name: &str) -> i64 {
         let own = self.keeps.get(name).or_else(|| self.keeps.get("meter"));
+        let own = own.or_else(|| self.keeps.get(self.policies.get(name).unwrap_or(&POLICIES[1])));
         own.copied().unwrap_or(i64::MAX).min(self.keeps[""])
     }
 
@@ -72,9 +93,18 @@ impl World {
         if name.is_empty() {
             self.database.options.keep_minutes = [days.unsigned_abs() * DAY_MINUTES; 3];
             self.vnode.alter(Arc::new(self.database.clone()));
+        } else if POLICIES.contains(&name) {
+            set_policy(&mut self.database, &self.vnode, name, days.unsigned_abs());
         } else {
             set_keep(&mut self.database, &self.vnode, name, days.unsigned_abs());
         }
+    }
+
+    async fn move_to(&mut self, child: &'static str, policy: &'static str) {
+        let value = if policy == POLICIES[0] { Value::Null } else { Value::Text(policy.into()) };
+        let change = TableChange::SetTags(vec![(model::POLICY_TAG.into(), value)]);
+        self.vnode.alter_table(child, change).await.unwrap();
+        self.policies.insert(child, policy);
     }
 
     async fn write(&mut self, name: &'static str, tick: i64, value: i32) {
@@ -106,7 +136,7 @@ impl World {
     }
 
     async fn reopened(self, is_crash: bool) -> Self {
-        let Self { dir, clock, database, vnode, now, keeps, stored, lost } = self;
+        let Self { dir, clock, database, vnode, now, keeps, policies, stored, lost } = self;
         if is_crash {
             crash(vnode).await;
         } else {
@@ -114,7 +144,7 @@ impl World {
             drop(vnode);
         }
         let vnode = try_open(dir.path(), &clock, database.clone()).await.unwrap();
-        Self { dir, clock, database, vnode, now, keeps, stored, lost }
+        Self { dir, clock, database, vnode, now, keeps, policies, stored, lost }
     }
 
     async fn check(&self, place: &str) {
@@ -157,11 +187,20 @@ impl World {
 
 #[tokio::test]
 async fn rows_and_deleted_ranges_match_a_model_under_changing_keeps() {
-    for seed in 0..6 {
+    for seed in 0..12 {
         let (mut random, mut world) = (ChaCha8Rng::seed_from_u64(seed), World::new().await);
+        let has_policies = seed >= 6;
         for step in 0..100 {
             let child = CHILDREN[random.random_range(0..CHILDREN.len())];
-            match random.random_range(0..20) {
+            match random.random_range(0..if has_policies { 26 } else { 20 }) {
+                // The KEEP of the super table would replace all durations.
+                11 if has_policies && step % 3 > 0 => world.set_keep("meter", 0),
+                20..=22 => {
+                    // A longer duration would raise KEEP.
+                    let days = (15 * random.random_range(0..6_i64)).min(world.keeps[""]);
+                    world.set_keep(POLICIES[random.random_range(0..3)], days);
+                }
+                23.. => world.move_to(child, POLICIES[random.random_range(0..POLICIES.len())]).await,
                 0..=8 => {
                     let tick = world.now - random.random_range(0..90 * DAY_MS);
                     world.write(child, tick, step).await;
@@ -213,6 +252,63 @@ async fn one_child_among_many_frees_its_space_with_one_record_that_no_reader_see
     assert!(found.deleted.unwrap().contains(START_MS - 40 * DAY_MS));
     assert!(found.tables.unwrap().iter().all(|table| table.deleted.is_none()));
     assert_eq!(found.keep_minutes, 3_650 * DAY_MINUTES);
+    vnode.close().await.unwrap();
+}
+
+/// Creates `count` children with a row of 40 days ago, alternately in the policies "z1" and "z2".
+async fn interleave(vnode: &Vnode, count: usize) {
+    let names = Vec::from_iter((0..count).map(|n| format!("t{n}")));
+    let mut request =
+        rows(&Vec::from_iter(names.iter().map(|name| (name.as_str(), -40 * DAY_MS, 1))), Some(1));
+    for run in request.blocks[0].runs.iter_mut().skip(1).step_by(2) {
+        run.table = Arc::new(TableName::new(run.table.name.as_str(), Some(tags(2))));
+    }
+    vnode.write(request).await.unwrap();
+}
+
+#[tokio::test]
+async fn interleaved_policies_expire_with_one_record_and_a_bounded_number_of_ranges() {
+    const TABLES: usize = 2 * RUNS_MAX + 1_000;
+    let (dir, clock, mut database) = (tempfile::tempdir().unwrap(), clock(), database(1));
+    let vnode = open(dir.path(), &clock).await;
+    with_policy_tag(&vnode).await;
+    interleave(&vnode, TABLES).await;
+    vnode.flush().await.unwrap();
+    let applied = vnode.positions().applied;
+
+    set_policy(&mut database, &vnode, "z1", 5);
+    for _ in 0..3 {
+        vnode.tick().await.unwrap();
+        vnode.compactor.compact_automatically().await.unwrap();
+    }
+    assert_eq!((vnode.counts().file_rows, vnode.positions().applied), (TABLES as u64 / 2, applied.next()));
+    assert!(vnode.replica.state.read().expired.lost(METER).unwrap().runs.len() <= RUNS_MAX);
+
+    // A new series is refused by the policy that it would get.
+    let old = |zone| vnode.write(rows(&[("new", -6 * DAY_MS, 1)], Some(zone)));
+    assert_eq!(old(1).await.unwrap_err().code(), Code::TimestampOutOfRange);
+    old(2).await.unwrap();
+    vnode.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_new_series_outdates_a_survey_only_with_rows_that_it_would_delete() {
+    let (dir, mut pending) = (tempfile::tempdir().unwrap(), database(1));
+    let vnode = open(dir.path(), &clock()).await;
+    with_policy_tag(&vnode).await;
+    vnode.write(rows(&[("a", 0, 1)], Some(1))).await.unwrap();
+    set_policy(&mut pending, &vnode, "z1", 5);
+    let is_current = surveying(&vnode, &pending);
+    vnode.write(rows(&[("b", 0, 2)], Some(2))).await.unwrap();
+    assert!(is_current());
+    vnode.write(rows(&[("b", -40 * DAY_MS, 3)], None)).await.unwrap();
+    assert!(!is_current());
+
+    // So does a series that moves to a longer policy.
+    let is_current = surveying(&vnode, &pending);
+    let change = TableChange::SetTags(vec![(model::POLICY_TAG.into(), Value::Null)]);
+    vnode.alter_table("a", change).await.unwrap();
+    assert!(!is_current());
     vnode.close().await.unwrap();
 }
 

@@ -25,15 +25,10 @@ fn taken_and_reserved_names_get_the_suffix_of_their_role() {
 }
 
 #[test]
-fn an_old_table_ignores_the_retention_policy_until_it_has_the_tag() {
+fn a_retention_policy_gets_a_tag_that_no_point_can_write() {
     let mut table = Table::with_column(Style::Points, Double);
-    for (policy, folds_names, position) in
-        [("", false, None), ("week", true, None), ("week", false, Some(1)), ("month", true, Some(1))]
-    {
-        assert_eq!(
-            table.request(|needed| needed.admit_retention_policy(policy, folds_names)).unwrap(),
-            position
-        );
+    for (policy, position) in [("", None), ("week", Some(1)), ("month", Some(1))] {
+        assert_eq!(table.request(|needed| needed.admit_retention_policy(policy)).unwrap(), position);
     }
     assert_eq!(table.schema().tags[1].name, "_rp");
     assert_eq!(table.needed().position(Role::Tag, "_rp"), None);

@@ -20,7 +20,7 @@ use destination::{Destination, file_name, prepare_directory};
 use encoder::Encoder;
 use source::{FileSchema, Selection};
 
-use crate::query::{stored_default_policy, use_server_zone};
+use crate::query::{policies_note, stored_default_policy, use_server_zone};
 use crate::table_keep::{ExportedKeeps, OwnKeeps};
 
 /// Runs the command.
@@ -73,6 +73,7 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
         index.tables.push(IndexEntry { table, file });
     }
     Destination::create(&args.to.join(INDEX_FILE), args.overwrite)?.write_json(&index)?;
+    policies_note(connection, database, "exported").await.iter().for_each(|text| note(text));
     note(&format!("rows={rows} files={}", index.tables.len()));
     Ok(())
 }

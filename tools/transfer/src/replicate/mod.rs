@@ -29,7 +29,7 @@ use model::{Code, Error, Result, quote_name, quote_text};
 use tool_common::{connect, note};
 
 use crate::login::LoginArgs;
-use crate::query::values;
+use crate::query::{policies_note, values};
 use run::Replication;
 use source::Source;
 use source_schema::SourceSchema;
@@ -292,6 +292,11 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
     }
     let found = show_create_database(to, into).await?;
     default_policy_note(&wanted, &found, into).iter().for_each(|text| note(text));
+    if let Some(text) = policies_note(from, database, "replicated").await
+        && policies_note(to, into, "replicated").await.is_none()
+    {
+        note(&text);
+    }
     if wanted.contains(" REPLICA 1") && found.contains(" REPLICA 1") {
         let dnodes = Dnodes::of(values(to, Dnodes::QUERY).await)?;
         dnodes.single_replica_warning(into).iter().for_each(|warning| note(warning));

@@ -72,6 +72,43 @@ fn retention_policies_keep_series_apart() {
     assert_eq!(database.children.len(), 4);
 }
 
+fn set_policy(database: &mut Database, name: &str, days: u64) {
+    let duration_ns = Some(days * 86_400_000_000_000);
+    let policy = model::RetentionPolicy { duration_ns, ..model::RetentionPolicy::new(name) };
+    model::DatabaseChange::SetPolicy(policy).apply(&mut database.options);
+}
+
+#[test]
+fn a_point_is_refused_only_by_the_duration_of_its_own_policy() {
+    const DAY_MS: i64 = 86_400_000;
+    let mut database = Database { now_ms: 100 * DAY_MS, ..Database::new() };
+    set_policy(&mut database, "autogen", 10);
+    set_policy(&mut database, "short", 2);
+    set_policy(&mut database, "long", 0);
+    let lines = [1, 5, 50].map(|days| format!("m v=1 {}", (100 - days) * DAY_MS)).join("\n");
+    let refused = |database: &mut Database, policy: &str| {
+        database.retention_policy = Some(policy.into());
+        // The first write creates the tables, and the third takes its series from the cache.
+        let [first, _, third] = [0; 3].map(|_| database.write(&lines));
+        assert_eq!((first.errors.len(), first.rows().len()), (third.errors.len(), 3 - third.errors.len()));
+        third.errors.len()
+    };
+    assert_eq!(["short", "", "long", "unstored"].map(|policy| refused(&mut database, policy)), [2, 1, 0, 0]);
+    model::DatabaseChange::UsePolicy("short".into()).apply(&mut database.options);
+    assert_eq!(["", "autogen"].map(|policy| refused(&mut database, policy)), [2, 1]);
+}
+
+#[test]
+fn an_old_table_ignores_a_policy_until_it_is_stored() {
+    let mut database = Database::new();
+    database.write("m,h=1 v=1 1");
+    database.stables.get_mut("m").unwrap().folds_names = true;
+    database.retention_policy = Some("week".into());
+    assert_eq!(database.write("m,h=1 v=2 2").rows(), ["m|h:1|_ts:2|v:2.0"]);
+    set_policy(&mut database, "week", 7);
+    assert_eq!(database.write("m,h=1 v=3 3").rows(), ["m|h:1|_rp:week|_ts:3|v:3.0"]);
+}
+
 #[test]
 fn only_the_current_name_of_the_default_policy_is_not_stored() {
     let mut database = Database::new();
