@@ -56,7 +56,8 @@ impl Streams {
             }
         };
         let policy = source.schema().and_then(|schema| schema.sole_policy());
-        let keep = SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid, policy);
+        let keep =
+            SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid, policy);
         let keep_note = check_keep(&create, &plan, keep)?;
         let source_stable = source_parent.unwrap_or(source_uid);
         let corrections_note = self.corrections_note(&create, &plan, &source.database.name, source_stable);

@@ -33,7 +33,13 @@ pub(crate) struct SourceKeep {
 impl SourceKeep {
     pub(crate) fn of(stream: &Stream, database: &Database) -> Self {
         let policy = sole_policy(database, stream.source_relation());
-        Self::new(&database.info.options, stream.source_parent, &stream.source_table, stream.source_uid, policy)
+        Self::new(
+            &database.info.options,
+            stream.source_parent,
+            &stream.source_table,
+            stream.source_uid,
+            policy,
+        )
     }
 
     /// The same for the tables of the target, which is in `database`.
@@ -114,7 +120,8 @@ pub(crate) fn advance_due_ns(stream: &Stream, options: &DatabaseOptions, hold: O
     };
     // The source may lack some of the policies, which only costs a check.
     let any = SourceKeep::new(options, stream.source_parent, &stream.source_table, stream.source_uid, None);
-    let policies = options.shorter_policies().map(|(_, minutes)| minutes).chain([options.effective_keep_minutes(None)]);
+    let policies =
+        options.shorter_policies().map(|(_, minutes)| minutes).chain([options.effective_keep_minutes(None)]);
     let keeps = own_keeps(stream, options).into_values().chain(policies.filter(|_| any.depends_on_policy));
     let ticks = keeps.map(until_next_bucket).fold(until_next_bucket(any.usual_minutes), i64::min);
     let due_ns = until_ns

@@ -8,9 +8,7 @@ use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
 use mnode::Database;
 use model::stream::{FinalWindows, FutureRows, Stream, StreamProgress};
-use model::{
-    ClusterLevel, Code, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp,
-};
+use model::{ClusterLevel, Code, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp};
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::Relation;
@@ -85,9 +83,8 @@ impl Streams {
                     source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
                 let ignored = &stream.progress.ignored;
                 let definition = options.as_ref().zip(source);
-                let short_keep = definition.and_then(|(create, source)| {
-                    too_long(stream, create, source, metadata.level())
-                });
+                let short_keep = definition
+                    .and_then(|(create, source)| too_long(stream, create, source, metadata.level()));
                 let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
                 table.push([
                     stream.name.as_str().into(),
@@ -158,12 +155,7 @@ impl Streams {
         let visible = metadata.streams().filter(|stream| privileges.sees_stream(stream));
         let notes = visible.filter_map(|stream| {
             let source = metadata.catalog().database(&stream.source_database).ok()?;
-            let text = too_long(
-                stream,
-                &parse_create_stream(&stream.sql).ok()?,
-                source,
-                metadata.level(),
-            )?;
+            let text = too_long(stream, &parse_create_stream(&stream.sql).ok()?, source, metadata.level())?;
             Some(format!("stream {}: {text}", stream.name))
         });
         notes.collect()
@@ -224,7 +216,11 @@ fn too_long(
     source: &Database,
     level: ClusterLevel,
 ) -> Option<String> {
-    let found = TooLong::check(create, source.info.options.precision, SourceKeep::of(stream, source).shortest_minutes)?;
+    let found = TooLong::check(
+        create,
+        source.info.options.precision,
+        SourceKeep::of(stream, source).shortest_minutes,
+    )?;
     let effect = if level.has(Feature::StreamHorizons) {
         "expired rows stay on disk until their window ends"
     } else {

@@ -68,8 +68,7 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
     let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
     let target = Arc::clone(engine.cache().catalog().database(&stream.target_database)?);
-    let current =
-        SourceKeep::of(stream, &source).digest_with(SourceKeep::of_target(stream, &target));
+    let current = SourceKeep::of(stream, &source).digest_with(SourceKeep::of_target(stream, &target));
     let has_new_keep = stream.progress.finals.keep_digest.is_some_and(|digest| digest != current);
     let is_busy = has_new_keep || stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
     Ok(lag.max(u64::from(is_busy || !has_layout)))

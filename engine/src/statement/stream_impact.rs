@@ -11,9 +11,9 @@ impl Engine {
     /// The notes that apply before the statement. `None` if it sets no KEEP.
     pub(super) fn keep_notes_before(&self, session: &Session, statement: &Statement) -> Option<Vec<String>> {
         let sets_keep = match statement {
-            Statement::AlterDatabase { changes, .. } => {
-                changes.iter().any(|change| matches!(change, DatabaseChange::KeepMinutes(_) | DatabaseChange::SetPolicy(_)))
-            }
+            Statement::AlterDatabase { changes, .. } => changes.iter().any(|change| {
+                matches!(change, DatabaseChange::KeepMinutes(_) | DatabaseChange::SetPolicy(_))
+            }),
             Statement::AlterTable { change: AlterTable::Options(options), .. } => {
                 options.keep_minutes.is_some()
             }

@@ -130,8 +130,10 @@ impl Losses<'_> {
             *time = time.map(|time| covering(known, time)).or(known);
             all = time.map(|time| covering(all, time)).or(all);
         }
-        let mut finer = [Joining::Equal, Joining::Affected, Joining::All].into_iter().map(|way| self.runs(way));
-        let runs = finer.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::AllPolicies));
+        let mut finer =
+            [Joining::Equal, Joining::Affected, Joining::All].into_iter().map(|way| self.runs(way));
+        let runs =
+            finer.find(|runs| runs.len() <= runs_max).unwrap_or_else(|| self.runs(Joining::AllPolicies));
         let lost = all.map(|all| LostRanges {
             first_tick: all.first,
             last_tick_inclusive: all.last_inclusive,
@@ -172,7 +174,9 @@ impl Losses<'_> {
                 _ => Some(self.cut_offs.of(table)),
             };
             let Some(time) = time else {
-                open = open.filter(|open| matches!(joining, Joining::All | Joining::AllPolicies) && *open == cut_off);
+                open = open.filter(|open| {
+                    matches!(joining, Joining::All | Joining::AllPolicies) && *open == cut_off
+                });
                 continue;
             };
             match runs.last_mut() {

@@ -149,7 +149,10 @@ pub(super) fn check_runs(
             options.check_tick(&accepted, *first, &run.table.name)?;
             options.check_tick(&accepted, *last, &run.table.name)?;
         }
-        if has_shorter_keeps && let Some(&first) = rows.first() && options.may_be_past_table_keep(first, as_of_ns) {
+        if has_shorter_keeps
+            && let Some(&first) = rows.first()
+            && options.may_be_past_table_keep(first, as_of_ns)
+        {
             check_keep(&run.table, first)?;
         }
         start = end;

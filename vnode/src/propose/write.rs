@@ -149,10 +149,11 @@ fn policy_of(
     if let Some(found) = state.tables.find(&table.name) {
         return state.policy(stable, tag, found.uid);
     }
-    let place = match table.tag_ids.as_deref().or_else(|| new_children.tag_ids.get(&stable).map(Vec::as_slice)) {
-        Some(ids) => ids.iter().position(|id| *id == tag),
-        None => schema.tag_by_id(tag).map(|(at, _)| at),
-    };
+    let place =
+        match table.tag_ids.as_deref().or_else(|| new_children.tag_ids.get(&stable).map(Vec::as_slice)) {
+            Some(ids) => ids.iter().position(|id| *id == tag),
+            None => schema.tag_by_id(tag).map(|(at, _)| at),
+        };
     let values = table.create_tags.as_ref()?;
     match place.and_then(|place| values.get(place)) {
         Some(model::Value::Text(name)) => Some(name.clone()),

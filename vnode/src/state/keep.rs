@@ -72,13 +72,15 @@ impl VnodeState {
         }
         let inherited = match self.policy_tag(options, owner) {
             None => of_table(owner),
-            Some(tag) => match self.tables.policies(owner, tag, &|version| self.tag_place(owner, version, tag)) {
-                Some(zones) => {
-                    CutOffs::of_policies(zones, &|policy| first_kept(options.policy_keep_minutes(policy)))
+            Some(tag) => {
+                match self.tables.policies(owner, tag, &|version| self.tag_place(owner, version, tag)) {
+                    Some(zones) => {
+                        CutOffs::of_policies(zones, &|policy| first_kept(options.policy_keep_minutes(policy)))
+                    }
+                    // The tables now report the fault.
+                    None => CutOffs::new(i64::MIN, []),
                 }
-                // The tables now report the fault.
-                None => CutOffs::new(i64::MIN, []),
-            },
+            }
         };
         let own = self.own_keeps(options, owner).into_iter();
         inherited.with_own(own.map(|(table, minutes)| (table, first_kept(minutes))))

@@ -145,7 +145,8 @@ impl CutOffs {
         let holds = |table: &TableUid| *table > last_table || self.of(*table) <= other.of(*table);
         let holds_in = |zone: &ZoneCutOffs| {
             let both = self.zone_from(zone.last_table).zip(other.zone_from(zone.last_table));
-            both.is_some_and(|(own, other)| own.is_no_later_than(other)) || zone.index.tables.iter().all(holds)
+            both.is_some_and(|(own, other)| own.is_no_later_than(other))
+                || zone.index.tables.iter().all(holds)
         };
         self.common <= other.common
             && self.own.keys().chain(other.own.keys()).all(holds)

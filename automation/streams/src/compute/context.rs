@@ -158,7 +158,9 @@ impl<'a> Context<'a> {
     /// The timestamps that the KEEP of a target child allows, or that of any child.
     pub fn storable(&self, child: Option<&str>) -> TimeRange {
         let options = &self.target_database.options;
-        let own = child.map(|child| options.own_keep_minutes(Some(self.target_uid), child).unwrap_or(self.target_keep.usual_minutes));
+        let own = child.map(|child| {
+            options.own_keep_minutes(Some(self.target_uid), child).unwrap_or(self.target_keep.usual_minutes)
+        });
         let ticks = options.accepted_ticks_within(options.effective_keep_minutes(own), self.statement.now_ns);
         range(*ticks.start(), *ticks.end())
     }

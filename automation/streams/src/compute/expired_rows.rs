@@ -52,7 +52,8 @@ async fn unusual_keeps(cx: &mut Context<'_>) -> Result<HashMap<Arc<str>, u64>> {
         return Ok(own.into_iter().map(|(table, minutes)| (table.into(), minutes)).collect());
     }
     let tables = all_tables(cx).await?;
-    let keeps = retention::of_tables(cx, &tables).await?.into_iter().map(|(table, of)| (table, of.keep_minutes));
+    let keeps =
+        retention::of_tables(cx, &tables).await?.into_iter().map(|(table, of)| (table, of.keep_minutes));
     Ok(keeps.filter(|(_, minutes)| *minutes != usual).collect())
 }
 

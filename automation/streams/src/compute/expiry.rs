@@ -80,7 +80,7 @@ impl Expiry {
             missing_before: stream.progress.finals.missing_before.unwrap_or(i64::MIN),
             stream,
             database: Arc::clone(&database.info),
-has_horizons: false,
+            has_horizons: false,
             clock_jumps: 0,
             now_ns: 0,
             hiding_ns: i64::MIN,

@@ -55,7 +55,13 @@ impl Computation {
             self.is_source_dropped = false;
         }
         self.note_keep(statement.now_ns)?;
-        let target_keep = SourceKeep::new(&target_database.options, None, &target.name, target.uid, target.schema.sole_policy());
+        let target_keep = SourceKeep::new(
+            &target_database.options,
+            None,
+            &target.name,
+            target.uid,
+            target.schema.sole_policy(),
+        );
         let keep_ms =
             self.expiry.keep.shortest_minutes.min(target_keep.shortest_minutes).saturating_mul(60_000);
         if self.clock_guard.before_step(&engine.clock().status(), keep_ms)? == Verdict::Recompute {

@@ -106,11 +106,8 @@ impl<'a> Binder<'a> {
 
     /// Also rejects the rows that are past the KEEP of their table: a child of `stable`, or a normal table.
     pub fn apply_table_keeps(&mut self, options: &DatabaseOptions, stable: Option<TableUid>, now_ns: i64) {
-        self.table_keeps = options.has_shorter_keeps().then(|| KeptTables {
-            options: options.clone(),
-            stable,
-            now_ns,
-        });
+        self.table_keeps =
+            options.has_shorter_keeps().then(|| KeptTables { options: options.clone(), stable, now_ns });
     }
 
     /// Says that the next message was received earlier. Its rows without a time get that one, as a generated timestamp.

@@ -170,8 +170,12 @@ impl Chunk {
             };
             let Table { measurement, target } = &tables[row.owner];
             let needed = &self.measurements[*measurement].needed;
-            let (stable, policy) = (needed.stored().map(|stable| stable.uid), self.context.policy_in(&self.measurements[*measurement]));
-            let Err(error) = options.check_table_tick(stable, &target.table.name, Some(policy), tick, now_ns) else {
+            let (stable, policy) = (
+                needed.stored().map(|stable| stable.uid),
+                self.context.policy_in(&self.measurements[*measurement]),
+            );
+            let Err(error) = options.check_table_tick(stable, &target.table.name, Some(policy), tick, now_ns)
+            else {
                 return true;
             };
             self.rejections.push(PointError::new(error, row.offset).in_table(needed.name()));

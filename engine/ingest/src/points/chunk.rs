@@ -430,8 +430,10 @@ impl Chunk {
         }
         let Series { measurement, table } = &self.series[series];
         let measurement = &self.measurements[*measurement];
-        let (stable, policy) = (measurement.needed.stored().map(|stable| stable.uid), self.context.policy_in(measurement));
-        let check = |name: &str| options.check_table_tick(stable, name, Some(policy), tick, self.context.now_ns);
+        let (stable, policy) =
+            (measurement.needed.stored().map(|stable| stable.uid), self.context.policy_in(measurement));
+        let check =
+            |name: &str| options.check_table_tick(stable, name, Some(policy), tick, self.context.now_ns);
         match table {
             SeriesTable::Cached(target) => check(&target.table.name),
             SeriesTable::Uncached(uncached) => match check(uncached.search.first_name()) {

@@ -42,8 +42,7 @@ fn no_two_names_share_a_column_and_each_reads_back() {
             assert_eq!(*owners.entry(column.name.clone()).or_insert(written.clone()), written, "seed={seed}");
             assert_eq!(*columns.entry(written).or_insert(column.id), column.id, "seed={seed}");
             if random.random_bool(0.05) {
-                let tag =
-                    table.request(|needed| needed.admit_retention_policy("week")).unwrap().unwrap();
+                let tag = table.request(|needed| needed.admit_retention_policy("week")).unwrap().unwrap();
                 assert!(!owners.contains_key(&table.schema().tags[tag].name), "seed={seed}");
             }
         }

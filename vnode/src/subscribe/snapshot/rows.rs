@@ -223,8 +223,14 @@ impl Rows {
             Source::Query(query) => query.topic.required().contains(&ScanColumn::Column(id)),
             Source::Stable { .. } | Source::Database => true,
         };
-        let blocks =
-            BlockScan::new(&self.store, (owner, retyped.as_ref().unwrap_or(&schema)), uids, time, cut_offs, is_wanted);
+        let blocks = BlockScan::new(
+            &self.store,
+            (owner, retyped.as_ref().unwrap_or(&schema)),
+            uids,
+            time,
+            cut_offs,
+            is_wanted,
+        );
         let (is_composite, is_retyped) = (schema.key().is_some(), retyped.is_some());
         self.scan = Some(Scan { blocks, block_schema, is_composite, is_retyped, block: None });
         Ok(true)
