@@ -32,7 +32,9 @@ impl From<Place> for model::Place {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Statement {
     Select(Box<Select>),
+    SelectInto(Box<SelectInto>),
     ShowDatabases,
+    ShowContinuousQueries,
     /// `SHOW RETENTION POLICIES [ON database]`.
     ShowRetentionPolicies {
         database: Option<String>,
@@ -53,6 +55,15 @@ pub enum Statement {
         database: String,
         policy: Policy,
     },
+    DropRetentionPolicy {
+        database: String,
+        name: String,
+    },
+    CreateContinuousQuery(Box<ContinuousQuery>),
+    DropContinuousQuery {
+        database: String,
+        name: String,
+    },
     DropDatabase {
         name: String,
     },
@@ -67,7 +78,7 @@ pub enum Statement {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Refusal {
-    /// What is not supported, such as `SELECT INTO`.
+    /// What is not supported, such as `Flux`.
     pub what: &'static str,
     pub hint: &'static str,
     pub place: Place,
@@ -131,10 +142,41 @@ pub enum KeyFilter {
     },
 }
 
+/// `CREATE CONTINUOUS QUERY name ON database [RESAMPLE [EVERY ..] [FOR ..]] BEGIN .. END`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ContinuousQuery {
+    pub name: String,
+    pub database: String,
+    /// Positive.
+    pub every_ns: Option<i64>,
+    /// Positive, and at least `every_ns` and the interval.
+    pub for_ns: Option<i64>,
+    /// It has [`Select::interval_ns`] if its select list has a call. InfluxDB stores one without, and never runs it.
+    pub into: SelectInto,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SelectInto {
+    pub target: Target,
+    pub select: Box<Select>,
+}
+
+/// What follows `INTO`: `[[database.]policy.]name`. An empty part is `None`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Target {
+    pub database: Option<String>,
+    pub policy: Option<String>,
+    /// `None` for `:MEASUREMENT`, which is the name of each series.
+    pub name: Option<String>,
+    pub place: Place,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Select {
     /// Not empty.
     pub fields: Vec<Field>,
+    /// Whether it is the statement of a [`SelectInto`].
+    pub has_target: bool,
     /// Not empty.
     pub sources: Vec<Source>,
     pub condition: Option<Expr>,
@@ -231,6 +273,33 @@ pub struct Regex {
 pub struct Expr {
     pub kind: ExprKind,
     pub place: Place,
+}
+
+impl Expr {
+    /// `name::cast`, for messages.
+    pub fn name(name: &str, cast: Cast) -> Self {
+        Self { kind: ExprKind::Name { name: name.to_owned(), cast: Some(cast) }, place: Place::default() }
+    }
+
+    /// The expression and all that it contains, from left to right.
+    pub fn parts(&self) -> impl Iterator<Item = &Self> {
+        let (mut next, mut rest) = (Some(self), Vec::new());
+        std::iter::from_fn(move || {
+            let part = next.take().or_else(|| rest.pop())?;
+            match &part.kind {
+                ExprKind::Arithmetic { left, right, .. } | ExprKind::Comparison { left, right, .. } => {
+                    rest.extend([&**right, &**left]);
+                }
+                ExprKind::Matches { operand, .. } => rest.push(&**operand),
+                ExprKind::Call { arguments: all, .. } | ExprKind::And(all) | ExprKind::Or(all) => {
+                    rest.extend(all.iter().rev());
+                }
+                ExprKind::Literal(_) | ExprKind::Name { .. } | ExprKind::Wildcard(_) | ExprKind::Regex(_) => {
+                }
+            }
+            Some(part)
+        })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
