@@ -10,6 +10,7 @@ mod cursor;
 mod faults;
 mod feed;
 mod job;
+mod numeric_text;
 mod open;
 mod raw;
 mod regroup;
