@@ -43,7 +43,8 @@ STATEMENTS = """
     SELECT count(v), count(w), stddev(v) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), *
     SELECT count(v) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(1h), * LIMIT 3
     SELECT count(v) + count(w) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), *
-    SELECT count(v), mean(v), max(n), last(s), last(b) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), * fill(0)
+    SELECT count(v), mean(v), max(n), mean(w) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), * fill(0)
+    SELECT last(s), last(b), max(v) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), dc fill(0) SLIMIT 1 SOFFSET 1
     SELECT count(v), mean(v), max(n) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), * fill(1.5)
     SELECT mean(w), last(s) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(4h), * fill(previous)
     SELECT mean(w), min(n) INTO {} FROM cpu WHERE {RANGE} GROUP BY time(2h, 10m), * fill(linear)
@@ -135,7 +136,8 @@ def test_a_statement_does_not_read_what_it_writes(pair: Pair) -> None:
         f"SELECT sum(n) AS n INTO {POLICY}.:MEASUREMENT FROM /.*/ WHERE {RANGE} GROUP BY time(2s), *",
     ]:
         assert written(pair.query(text)) >= 100_000
-        pair.query(f"SELECT count(n), sum(n) FROM a, z GROUP BY *; SELECT sum(n) FROM {POLICY}./.*/")
+        pair.query("SELECT count(n), sum(n) FROM a, z GROUP BY *")
+    assert pair.query(f"SELECT count(n), sum(n) FROM {POLICY}./.*/ GROUP BY *").rows
 
 
 def test_a_copy_keeps_the_types_of_each_measurement(pair: Pair) -> None:

@@ -10,7 +10,7 @@ use super::budget::Budget;
 use super::cursor::{BoxCursor, Cursor, Head, Reader, empty_batch};
 use super::job::Input;
 use crate::plan::{Origin, Plan};
-use crate::scalar::{Key, Type, Value, filter_work};
+use crate::scalar::{Key, Kind, Type, Value, filter_work};
 use crate::source::Batch;
 
 /// Applies the outer condition, and picks the outer keys. Its series are the subquery's, with only the outer tags: if the subquery
@@ -57,8 +57,13 @@ impl<'a> Subquery<'a> {
             (Origin::Missing, _) => Pick::Null,
         };
         let tags_at = input.keys.len() - input.grouped;
+        let is_written_as_tag = |key: &Key| {
+            key.kind == Kind::Tag
+                && outer.columns.iter().any(|column| column.is_written_as_tag && column.name == key.name)
+        };
         let picked = input.keys.iter().enumerate().map(|(position, key)| {
-            let origin = if position < tags_at { inner.origin(key) } else { Origin::Tag };
+            let is_tag = position >= tags_at || (input.grouped > 0 && is_written_as_tag(key));
+            let origin = if is_tag { Origin::Tag } else { inner.origin(key) };
             pick(key, origin, position < input.arguments)
         });
         let filter = &outer.subquery_filter;
