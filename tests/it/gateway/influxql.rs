@@ -20,14 +20,14 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn names_and_types() {
-    run("test_names.py");
+fn select_into() {
+    run("test_into.py");
 }
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn select_into() {
-    run("test_into.py");
+fn names_and_types() {
+    run("test_names.py");
 }
 
 #[test]
