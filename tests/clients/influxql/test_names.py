@@ -102,8 +102,10 @@ def test_a_tag_is_found_from_its_first_point_on(pair):
     ],
 )
 def test_deleting_by_the_tag(pair, text, warns):
+    """Without the cast, the judge deletes in some shards and can then fail in one that has the field."""
     pair.write(untagged(OLD) + tagged(NEW), precision="s")
-    found = warnings(pair.query(text))
+    pair.judge.execute(text.replace("room", "room::tag"))
+    found = warnings(pair.tidemark.query(text))
     assert 3 < len(pair.query("SELECT * FROM m").rows) < 6 and len(found) == warns
     for warning in found:
         assert not warnings(pair.query(text.replace("room", written(warning))))
