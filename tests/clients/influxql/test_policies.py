@@ -190,7 +190,9 @@ def test_a_default_policy_that_comes_before_the_points_gets_those_of_sql(new: Pa
         ("", "p 1", create('"p 1"', "30d", "DEFAULT")),
     ],
 )
-def test_create_names_the_alter_instead_of_shortening(new: Pair, sql: Sql, options: str, policy: str, text: str) -> None:
+def test_create_names_the_alter_instead_of_shortening(
+    new: Pair, sql: Sql, options: str, policy: str, text: str
+) -> None:
     server = new.tidemark
     sql(f"CREATE DATABASE {server.database} PRECISION 'ns' KEEP 106580 {options}")
     server.write(aged(1, 100), rp=policy)
@@ -226,6 +228,8 @@ def test_drop_removes_only_the_series_of_its_policy(new: Pair, sql: Sql, dropped
     assert new.tidemark.query("SHOW MEASUREMENTS").rows == [["m"], *sorted([f"of_{name}"] for name in others)]
     name = new.tidemark.database
     assert sql(f"SELECT COUNT(*) FROM information_schema.ins_tables WHERE db_name = '{name}'") == [[4]]
+    if dropped != "a":
+        assert str(new.query(f"SELECT v FROM {dropped}.m").error).startswith(f"retention policy not found: {dropped}")
     run(new, create(dropped, "9d"))
     for source in ["m", *(f"{policy}./.*/" for policy in policies)]:
         assert not new.query(f"SELECT v FROM {source}").error

@@ -12,7 +12,7 @@ use query::ast::{Expr, Select};
 use super::batches::Batches;
 use super::cells::Cells;
 use super::measurement::{Measurement, Purpose};
-use super::tree;
+use super::{condition, tree};
 use crate::context::Context;
 use crate::scalar::Regexes as _;
 use crate::syntax::ast::{self, MeasurementName};
@@ -43,10 +43,16 @@ pub(crate) fn measurements<'a>(
             let policy = source.policy.as_deref().or(unnamed).map(|name| stored_in(cx, database, name));
             let found = matching(cx, database, policy.as_deref(), &source.name, purpose)?;
             tokio::task::coop::consume_budget().await;
-            if let Some(policy) = policy.as_deref().filter(|policy| may_be_missing(cx, database, policy))
-                && checked.insert((database, policy.to_owned()))
+            if let Some(policy) = &policy
+                && let Some(name) = unstored(cx, database, policy)
+                && checked.insert((database, policy.clone()))
+                && !has_series(cx, database, policy, &found).await?
             {
-                require_policy(cx, database, policy, &found).await?;
+                return Err(Error::text(
+                    Code::InvalidParameters,
+                    format!("retention policy not found: {name}"),
+                )
+                .hint("create it with CREATE RETENTION POLICY; SHOW RETENTION POLICIES lists the others"));
             }
             let copy = if is_select { index } else { 0 };
             for measurement in found {
@@ -104,8 +110,8 @@ async fn warn_of_merged_series(cx: &Context, measurement: &Measurement) -> Resul
     };
     let default = measurement.database.options.untagged_policy_name();
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(default), false);
-    if has_table(cx, measurement, named).await?
-        && has_table(cx, measurement, tree::is_null(tree::column(tag), false)).await?
+    if has_table(cx, measurement, Some(named)).await?
+        && has_table(cx, measurement, Some(tree::is_null(tree::column(tag), false))).await?
     {
         cx.warn(format!(
             "measurement {} has series that were written to {default} before DEFAULT_POLICY had that \
@@ -118,8 +124,8 @@ async fn warn_of_merged_series(cx: &Context, measurement: &Measurement) -> Resul
 }
 
 /// Whether a child table passes a condition on tags.
-async fn has_table(cx: &Context, measurement: &Measurement, condition: Expr) -> Result<bool> {
-    let select = tree::select(measurement, vec![tree::pseudo_column("tbname")], vec![condition]);
+async fn has_table(cx: &Context, measurement: &Measurement, condition: Option<Expr>) -> Result<bool> {
+    let select = tree::select(measurement, vec![tree::pseudo_column("tbname")], Vec::from_iter(condition));
     let query = tree::query(Select { tags_only: true, ..select }, Vec::new(), false, Some(1));
     let mut batches = Batches::start(cx, measurement, query).await?;
     Ok(batches.next_batch().await?.is_some())
@@ -132,15 +138,14 @@ fn stored_in(cx: &Context, database: &str, policy: &str) -> String {
     found.map_or(policy, |found| stored_policy(&found.info.options, policy)).to_owned()
 }
 
-/// Whether only its series can show that a policy exists. A user who does not see all series is told of no missing policy.
-fn may_be_missing(cx: &Context, database: &str, policy: &str) -> bool {
-    !policy.is_empty()
-        && cx.engine.read_scope(&cx.session, database).is_ok_and(|scope| {
-            let options = &scope.info().options;
-            !scope.is_restricted()
-                && options.policies.get(policy).is_none()
-                && policy != options.default_policy_name()
-        })
+/// The name of the policy with this `_rp`, if only its series can show that it exists. A user who does not see all series
+/// is told of no missing policy.
+fn unstored(cx: &Context, database: &str, policy: &str) -> Option<String> {
+    let metadata = cx.engine.metadata();
+    let options = &metadata.catalog().database(database).ok()?.info.options;
+    let name = if policy.is_empty() { options.untagged_policy_name() } else { policy };
+    let is_known = name == options.default_policy_name() || options.policies.get(name).is_some();
+    (!is_known && !cx.engine.read_scope(&cx.session, database).ok()?.is_restricted()).then(|| name.to_owned())
 }
 
 fn matching(
@@ -236,21 +241,23 @@ fn database_error(error: Error, database: &str) -> Error {
     Error::text(Code::DatabaseNotExist, format!("database not found: {database}")).hint(error.help())
 }
 
-/// Fails unless a series of the database has the policy. `likely` are searched first.
-async fn require_policy(cx: &Context, database: &str, policy: &str, likely: &[Measurement]) -> Result<()> {
+/// Whether a series of the database has the policy. `likely` are searched first.
+async fn has_series(cx: &Context, database: &str, policy: &str, likely: &[Measurement]) -> Result<bool> {
     for measurement in likely {
-        if measurement.policy.is_none() || policies_of(cx, measurement, Some(policy)).await?.contains(policy)
+        if measurement.policy.is_none()
+            || has_table(cx, measurement, condition::in_policy(measurement)).await?
         {
-            return Ok(());
+            return Ok(true);
         }
     }
-    for measurement in in_catalog(cx, database, None, None, Purpose::Show)? {
-        if policies_of(cx, &measurement, Some(policy)).await?.contains(policy) {
-            return Ok(());
+    for measurement in in_catalog(cx, database, Some(policy), None, Purpose::Show)? {
+        if measurement.policy.is_some()
+            && has_table(cx, &measurement, condition::in_policy(&measurement)).await?
+        {
+            return Ok(true);
         }
     }
-    Err(Error::text(Code::InvalidParameters, format!("retention policy not found: {policy}"))
-        .hint("create it with CREATE RETENTION POLICY; SHOW RETENTION POLICIES lists the others"))
+    Ok(false)
 }
 
 /// The policies of a measurement's series, with `''` for the untagged one. The search ends early if it finds `wanted`.
