@@ -174,5 +174,6 @@ fn http_settings(config: &Config) -> gateway_api::Settings {
         allowed_origins: config.http_allowed_origins.value.clone(),
         is_loopback: config.http.value.is_some_and(is_loopback),
         public_metrics: config.public_metrics.value,
+        influxql_msgpack: config.influxql_msgpack.value,
     }
 }

@@ -23,6 +23,8 @@ pub struct Settings {
     pub is_loopback: bool,
     /// Serve `/metrics` without credentials on any address.
     pub public_metrics: bool,
+    /// Answer `/query` in MessagePack if the client asks for it.
+    pub influxql_msgpack: bool,
 }
 
 /// The state of the router.

@@ -91,6 +91,8 @@ settings! {
     http_allowed_origins: Vec<String> = Vec::new(), web_origins();
     /// Serve /metrics without credentials on a non-loopback address
     public_metrics: bool = false, switch();
+    /// Answer InfluxQL in MessagePack if the client asks for it, as Python's influxdb package does
+    influxql_msgpack: bool = false, switch();
     /// Certificate chain (PEM); with --tls-key, every port except --mqtt and --mqtt-ws requires TLS
     tls_cert: Option<PathBuf> as PathBuf = None, optional_path("FILE");
     /// Private key of the certificate (PEM)
