@@ -66,8 +66,9 @@ impl NeededSchema {
             Place::Missing(_) if needs_zeros => DataType::NChar(0),
             Place::Missing(_) => loose::column_type(datum, rules),
         };
-        let (data_type, value) = loose::convert(datum, column, rules)
-            .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
+        let (data_type, value) = loose::convert(datum, column, rules).map_err(|misfit| {
+            self.subject(role, name, &place, column).misfit(misfit, None, self.rules.style)
+        })?;
         let is_large_integer = match value {
             Value::Int(integer) => integer.unsigned_abs() > DOUBLE_INTEGER_MAX.unsigned_abs(),
             Value::UInt(integer) => integer > DOUBLE_INTEGER_MAX.unsigned_abs(),
@@ -162,8 +163,9 @@ impl NeededSchema {
         } else {
             typed::convert(given, column)
         };
-        let (data_type, converted) = converted
-            .map_err(|misfit| self.subject(role, name, &place, column).misfit(misfit, self.rules.style))?;
+        let (data_type, converted) = converted.map_err(|misfit| {
+            self.subject(role, name, &place, column).misfit(misfit, Some(given.data_type), self.rules.style)
+        })?;
         let demand = Demand {
             data_type,
             bytes: converted.held_bytes(),

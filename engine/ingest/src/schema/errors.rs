@@ -26,9 +26,14 @@ pub(super) struct Subject<'a> {
 }
 
 impl Subject<'_> {
+    /// `given` is the type of the value, if its protocol has types.
     #[cold]
-    pub fn misfit(&self, misfit: Misfit, style: Style) -> Error {
+    pub fn misfit(&self, misfit: Misfit, given: Option<DataType>, style: Style) -> Error {
         let (name, column) = (self.name, self.data_type.name());
+        let conflict = |but: &str| {
+            let words = given.and_then(|given| self.influxdb_words(given)).unwrap_or_default();
+            Error::with(Code::LineFormat, format!("{CONFLICT}: {name} is {column}, but {but}{words}"))
+        };
         match misfit {
             Misfit::Kind(kind) if style == Style::Points && !self.is_stored => {
                 Error::with(Code::LineType, format!("{name}: {column} and {kind}"))
@@ -42,11 +47,10 @@ impl Subject<'_> {
                 } else {
                     ""
                 };
-                self.conflict(&format!("the value is {kind}"))
-                    .hint(format!("{prefix}{}{for_tag}", self.remedy()))
+                conflict(&format!("the value is {kind}")).hint(format!("{prefix}{}{for_tag}", self.remedy()))
             }
-            Misfit::OutOfRange => self.conflict("the number is out of its range").hint(self.remedy()),
-            Misfit::Rounded => self.conflict("that would round the integer").hint(self.remedy()),
+            Misfit::OutOfRange => conflict("the number is out of its range").hint(self.remedy()),
+            Misfit::Rounded => conflict("that would round the integer").hint(self.remedy()),
             Misfit::NotUtf8 => Error::with(Code::LineFormat, format!("the value is not UTF-8: key={name}"))
                 .hint("send UTF-8, or create a VARBINARY or BLOB column for it"),
             Misfit::TooManyBytes(max) => {
@@ -89,9 +93,14 @@ impl Subject<'_> {
         Error::text(Code::LineFormat, format!("stored as {number}")).hint(hint)
     }
 
-    fn conflict(&self, but: &str) -> Error {
-        let (name, column) = (self.name, self.data_type.name());
-        Error::with(Code::LineFormat, format!("{CONFLICT}: {name} is {column}, but {but}"))
+    /// How InfluxDB describes the conflict of a field. ioBroker reads both types from it, and sends the value again in the
+    /// column's type.
+    fn influxdb_words(&self, given: DataType) -> Option<String> {
+        let (given, stored) = (influxdb_type(given)?, influxdb_type(self.data_type)?);
+        (self.is_alterable && given != stored).then(|| {
+            let (name, table) = (self.name, self.table);
+            format!(r#": input field "{name}" on measurement "{table}" is type {given}, already exists as type {stored}"#)
+        })
     }
 
     fn remedy(&self) -> String {
@@ -112,5 +121,17 @@ impl Subject<'_> {
     fn modify(&self, to: DataType) -> String {
         let kind = if self.is_normal { "TABLE" } else { "STABLE" };
         format!("ALTER {kind} {} MODIFY COLUMN {} {to}", quote_name(self.table), quote_name(self.stored_name))
+    }
+}
+
+const fn influxdb_type(data_type: DataType) -> Option<&'static str> {
+    use DataType::{BigInt, Bool, Double, Float, Int, NChar, SmallInt, TinyInt, Varchar};
+    match data_type {
+        Bool => Some("boolean"),
+        Float | Double => Some("float"),
+        TinyInt | SmallInt | Int | BigInt => Some("integer"),
+        Varchar(_) | NChar(_) => Some("string"),
+        _ if data_type.is_integer() => Some("unsigned"),
+        _ => None,
     }
 }
