@@ -5,6 +5,7 @@ use model::Zone;
 use crate::plan::{Plan, TimeRange};
 
 const SECOND_NS: i64 = 1_000_000_000;
+const HOUR_NS: i64 = 3_600 * SECOND_NS;
 
 /// The times `start..end`, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +48,8 @@ impl Windows {
         self.length
     }
 
-    /// The window that a point at `time` belongs to.
+    /// The window that a point at `time` belongs to. As in InfluxDB, the zone's clock is read before the offset is added, so
+    /// a clock change within the offset misplaces the boundary.
     pub(crate) fn of(self, time: i64) -> Window {
         let time = time.saturating_sub(self.offset);
         let shift = self.shift_at(time);
@@ -62,6 +64,27 @@ impl Windows {
         // Time that the clock skips is taken from the window after the change.
         let end = if change > 0 || self.shift_at(moved) == end_shift { moved } else { end };
         Window { start: start.saturating_add(self.offset), end: end.saturating_add(self.offset) }
+    }
+
+    /// Whether a clock change can misplace a boundary because of the offset. Short windows do not absorb clock changes.
+    pub(crate) fn can_be_misplaced(self) -> bool {
+        self.offset != 0 && self.length > HOUR_NS && matches!(self.zone, Zone::Named(_))
+    }
+
+    /// If the zone's clock does not show the start of a window at `boundary`: the nearest time at which it would.
+    pub(crate) fn correction(self, boundary: i64) -> Option<i64> {
+        let late_by =
+            |shift: i64| self.remainder(i128::from(boundary) + i128::from(shift) - i128::from(self.offset));
+        let (before, shift) = (self.shift_at(boundary.saturating_sub(1)), self.shift_at(boundary));
+        let late = late_by(shift);
+        let is_skipped = before < shift && late_by(before) == 0;
+        let error = if late > self.length / 2 { late - self.length } else { late };
+        (late != 0 && !is_skipped).then(|| boundary.saturating_sub(error))
+    }
+
+    /// The offset that gives the same windows from the other side. It spans the clock changes that this one does not.
+    pub(crate) fn opposite_offset(self) -> i64 {
+        self.offset - self.offset.signum() * self.length
     }
 
     /// If all windows that touch `first..=last` start at `phase + k * length` after the epoch, this is `phase`, in `0..length`.
@@ -138,7 +161,6 @@ impl Walk {
 mod tests {
     use super::*;
 
-    const HOUR_NS: i64 = 3_600 * SECOND_NS;
     /// Berlin's clocks go from 02:00 to 03:00 on 29 March 2026.
     const CHANGE_NS: i64 = 1_774_746_000 * SECOND_NS;
 
@@ -159,6 +181,19 @@ mod tests {
         assert_eq!(berlin(6).phase(before, after), None);
         assert_eq!(berlin(6).phase(before, before), Some(5 * HOUR_NS));
         assert_eq!(berlin(6).phase(after, after), Some(4 * HOUR_NS));
+    }
+
+    #[test]
+    fn a_clock_change_within_the_offset_misplaces_a_boundary() {
+        let late_by = |offset: i64| {
+            let windows = Windows { offset, ..berlin(24) };
+            let start = windows.of(CHANGE_NS + 12 * HOUR_NS).start;
+            windows.correction(start).map(|right| start - right)
+        };
+        assert_eq!(late_by(6 * HOUR_NS), Some(HOUR_NS));
+        assert_eq!(late_by(Windows { offset: 6 * HOUR_NS, ..berlin(24) }.opposite_offset()), None);
+        // The clock jumps at the boundary itself.
+        assert_eq!(late_by(2 * HOUR_NS), None);
     }
 
     #[test]

@@ -131,6 +131,7 @@ impl Cursor for Calls<'_> {
             while self.join.is_some() && batch.values.len() < BATCH_VALUES {
                 self.advance(&mut batch).await?;
             }
+            self.budget.met(Fault::of_rows(self.plan, &batch.times));
             Ok((!batch.times.is_empty()).then_some(batch))
         })
     }
