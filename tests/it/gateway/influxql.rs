@@ -32,6 +32,12 @@ fn parameters_statuses_and_limits() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn msgpack_conflicts_and_window_warnings() {
+    pytest_with_influxdb(&Server::start_with(&["--influxql-msgpack"]), "influxql/test_wire.py", &[]);
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn grafana() {
     run("test_grafana.py");
 }

@@ -35,6 +35,11 @@ impl InfluxFailure {
             failure: Failure::new(StatusCode::BAD_REQUEST, format!("{parameter} required")),
         }
     }
+
+    /// The text of `error`.
+    pub fn message(&self) -> &str {
+        &self.failure.message
+    }
 }
 
 impl From<Failure> for InfluxFailure {

@@ -12,7 +12,7 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::map_response;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use bytes::Bytes;
 use engine::ResultSender;
@@ -22,9 +22,9 @@ use gateway_http::{Departure, Gateway, Params};
 use model::{Error, Result};
 use tokio::sync::oneshot;
 
-use self::request::Fields;
+use self::request::{Fields, MSGPACK_TYPE};
 use crate::context::Context;
-use crate::output::{Output, Start};
+use crate::output::{Encoding, Output, Start, error_document};
 use crate::scalar::MatchTime;
 use crate::statement;
 
@@ -42,9 +42,14 @@ async fn refuse_flux() -> InfluxFailure {
     Error::not_supported("Flux").hint("send InfluxQL to /query, or SQL to /rest/sql").into()
 }
 
+async fn answer(State(gateway): State<Gateway>, request: Request) -> Response {
+    let encoding = request::encoding(request.headers(), &gateway.settings);
+    run(gateway, request, encoding).await.unwrap_or_else(|failure| refusal(failure, encoding))
+}
+
 /// Until the response begins, this future owns the execution. It is dropped if the client leaves once no change is left
 /// to make.
-async fn answer(State(gateway): State<Gateway>, request: Request) -> Result<Response, InfluxFailure> {
+async fn run(gateway: Gateway, request: Request, encoding: Encoding) -> Result<Response, InfluxFailure> {
     let (head, body) = request.into_parts();
     // A GET can make changes too.
     Departure::of(&head).forbid_cancel();
@@ -58,9 +63,9 @@ async fn answer(State(gateway): State<Gateway>, request: Request) -> Result<Resp
     let (engine, cancel) = (Arc::clone(&cx.engine), CancelOnDrop(Arc::clone(&cx.match_time)));
     let mut work: BoxFuture<'static, Result<()>> = Box::pin(async move {
         let _cancel = cancel;
-        engine.on_query_thread(execute(cx, head, url, body, start)).await
+        engine.on_query_thread(execute(cx, head, url, body, encoding, start)).await
     });
-    let Start { is_csv, is_gzip, whole_body } = tokio::select! {
+    let Start { is_gzip, whole_body } = tokio::select! {
         biased;
         Ok(start) = &mut started => start,
         result = &mut work => {
@@ -74,7 +79,7 @@ async fn answer(State(gateway): State<Gateway>, request: Request) -> Result<Resp
         tokio::spawn(stream(work, queue));
         Body::from_stream(parts)
     };
-    Ok(response(is_csv, is_gzip, body))
+    Ok(response(encoding, is_gzip, body))
 }
 
 /// A task on the query threads is cancelled only where it waits, and a regular expression never does.
@@ -92,12 +97,13 @@ fn execute(
     head: Parts,
     url: Params,
     body: Bytes,
+    encoding: Encoding,
     start: oneshot::Sender<Start>,
 ) -> BoxFuture<'static, Result<()>> {
     Box::pin(async move {
         let mut tree_memory = cx.memory().await?;
         let fields = Fields::new(&head.headers, url, body)?;
-        let format = fields.format(&head.headers);
+        let format = fields.format(&head.headers, encoding);
         (cx.database, cx.policy) = (fields.get("db").map(str::to_owned), fields.get("rp").map(str::to_owned));
         let batch = fields.batch(&head, format, &mut tree_memory)?;
         let output = Output::new(&cx, format, start).await?;
@@ -119,16 +125,29 @@ async fn stream(work: BoxFuture<'static, Result<()>>, queue: Arc<ResultSender<By
     }
 }
 
-fn response(is_csv: bool, is_gzip: bool, body: Body) -> Response {
+fn response(encoding: Encoding, is_gzip: bool, body: Body) -> Response {
     let mut response = gateway_http::json(StatusCode::OK, body);
     let headers = response.headers_mut();
     // The URL of a GET can hold the credentials, and its answer changes with `now()`.
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if is_csv {
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/csv"));
+    match encoding {
+        Encoding::Json => {}
+        Encoding::Csv => _ = headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/csv")),
+        Encoding::MessagePack => _ = headers.insert(CONTENT_TYPE, HeaderValue::from_static(MSGPACK_TYPE)),
     }
     if is_gzip {
         headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    response
+}
+
+/// The response with an error status.
+fn refusal(failure: InfluxFailure, encoding: Encoding) -> Response {
+    let document = (encoding == Encoding::MessagePack).then(|| error_document(failure.message()));
+    let mut response = failure.into_response();
+    if let Some(document) = document {
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MSGPACK_TYPE));
+        *response.body_mut() = document.into();
     }
     response
 }

@@ -4,12 +4,12 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE, ORIGIN, USER_AGENT};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method};
 use bytes::Bytes;
-use gateway_http::Params;
+use gateway_http::{Params, Settings};
 use model::{Code, Error, Result};
 
 use super::multipart;
 use crate::context::Memory;
-use crate::output::Format;
+use crate::output::{Encoding, Format};
 use crate::statement::{Batch, change_keywords};
 use crate::syntax::ast::Statement;
 use crate::syntax::{self, Parameters, TEXT_BYTES_MAX};
@@ -17,6 +17,7 @@ use crate::syntax::{self, Parameters, TEXT_BYTES_MAX};
 /// Holds the longest text with each byte escaped, and its parameters.
 const FORM_BYTES_MAX: usize = 4 << 20;
 const CHUNK_ROWS_DEFAULT: usize = 10_000;
+pub(super) const MSGPACK_TYPE: &str = "application/x-msgpack";
 
 pub(super) struct Fields {
     form: Vec<(String, String)>,
@@ -48,11 +49,11 @@ impl Fields {
         posted.map(|(_, value)| value.as_str()).or_else(|| self.url.get(name))
     }
 
-    /// As in InfluxDB, an unknown value is no error. A client that asks for MessagePack gets JSON, which it reads too.
-    pub fn format(&self, headers: &HeaderMap) -> Format {
+    /// As in InfluxDB, an unknown value is no error.
+    pub fn format(&self, headers: &HeaderMap, encoding: Encoding) -> Format {
         let chunk_rows = self.get("chunk_size").and_then(|rows| rows.parse().ok()).filter(|rows| *rows > 0);
         Format {
-            is_csv: matches!(header(headers, &ACCEPT), "application/csv" | "text/csv"),
+            encoding,
             is_pretty: self.get("pretty") == Some("true"),
             accepts_gzip: gateway_http::accepts_gzip(headers),
             epoch_ns: self.get("epoch").map(str::trim).filter(|unit| !unit.is_empty()).map(unit_ns),
@@ -70,7 +71,11 @@ impl Fields {
         if is_get {
             refuse_changes_by_link(&head.headers, &statements)?;
         }
-        Ok(Batch { statements, is_get, is_chunked: format.chunk_rows.is_some() && !format.is_csv })
+        Ok(Batch {
+            statements,
+            is_get,
+            is_chunked: format.chunk_rows.is_some() && format.encoding != Encoding::Csv,
+        })
     }
 
     fn parse(&self) -> Result<Vec<Statement>> {
@@ -81,6 +86,15 @@ impl Fields {
         let parameters = self.get("params").map(Parameters::from_json).transpose()?.unwrap_or_default();
         // The limit counts the white space too.
         syntax::parse(if text.len() > TEXT_BYTES_MAX { text } else { text.trim() }, &parameters)
+    }
+}
+
+/// A client that asks for MessagePack reads JSON too, but gets other values from it. Only the setting changes what it gets.
+pub(super) fn encoding(headers: &HeaderMap, settings: &Settings) -> Encoding {
+    match header(headers, &ACCEPT) {
+        "application/csv" | "text/csv" => Encoding::Csv,
+        MSGPACK_TYPE if settings.influxql_msgpack => Encoding::MessagePack,
+        _ => Encoding::Json,
     }
 }
 

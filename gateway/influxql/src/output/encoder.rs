@@ -6,6 +6,8 @@ use crate::scalar::Value;
 
 /// A statement can repeat a long string in any number of columns.
 const ROW_BYTES_MAX: usize = 32 << 20;
+/// InfluxDB joins chunks of this size into a response without chunks, and a series keeps the `partial` of its first one.
+pub(super) const JOINED_CHUNK_ROWS: usize = 10_000;
 
 /// A format of results. Its methods append to `out`.
 pub(super) trait Encoder: Send + Sync {
@@ -22,6 +24,10 @@ pub(super) trait Encoder: Send + Sync {
     /// Ends the statement with an error. Returns false if the format cannot do that after the rows written so far.
     fn fail_statement(&mut self, message: &str, out: &mut Vec<u8>) -> bool;
     fn finish(&mut self, out: &mut Vec<u8>);
+    /// The size of what is encoded, but cannot be appended yet.
+    fn held_bytes(&self) -> usize {
+        0
+    }
 }
 
 /// The header of a series.
@@ -38,13 +44,21 @@ pub(crate) struct Series<'a> {
 /// How the client wants its results.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Format {
-    pub is_csv: bool,
+    pub encoding: Encoding,
     pub is_pretty: bool,
     pub accepts_gzip: bool,
     /// Times are integers in a unit of this many nanoseconds, instead of RFC 3339.
     pub epoch_ns: Option<i64>,
-    /// JSON is sent as lines with at most this many rows.
+    /// JSON and MessagePack are sent as documents with at most this many rows.
     pub chunk_rows: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    #[default]
+    Json,
+    Csv,
+    MessagePack,
 }
 
 /// Checks a string before it is appended to the row that begins at `start`.

@@ -3,14 +3,12 @@
 use model::{Code, Error, Result, Zone};
 use text::json::write_string;
 
-use super::encoder::{Encoder, Format, Series, check_row_size};
+use super::encoder::{Encoder, Format, JOINED_CHUNK_ROWS, Series, check_row_size};
 use super::number::{infinity, write_float, write_integer};
 use super::time::TimeWriter;
 use crate::scalar::Value;
 
 const PARTIAL: &[u8] = br#","partial":true"#;
-/// InfluxDB joins chunks of this size into a response without chunks, and a series keeps the `partial` of its first one.
-const JOINED_CHUNK_ROWS: usize = 10_000;
 
 /// Whether a chunk is partial shows only at the next row, so the brackets around rows are closed late.
 pub(super) struct Json {

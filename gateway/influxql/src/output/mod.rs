@@ -4,6 +4,7 @@ mod csv;
 mod encoder;
 mod indent;
 mod json;
+mod msgpack;
 mod number;
 mod sink;
 mod time;
@@ -13,15 +14,14 @@ use tokio::sync::oneshot;
 
 use self::csv::Csv;
 use self::encoder::Encoder;
-pub(crate) use self::encoder::{Format, Series};
+pub(crate) use self::encoder::{Encoding, Format, Series};
 use self::json::Json;
-use self::sink::Sink;
+use self::msgpack::MessagePack;
+pub(crate) use self::msgpack::error_document;
 pub(crate) use self::sink::Start;
+use self::sink::{PART_BYTES, Sink};
 use crate::context::Context;
 use crate::scalar::Value;
-
-/// Text is sent, and other tasks get their turn, once there is this much.
-const PART_BYTES: usize = 128 << 10;
 
 /// The body of a response.
 pub(crate) struct Output {
@@ -30,15 +30,20 @@ pub(crate) struct Output {
     text: Vec<u8>,
     /// Where the current statement begins in `text`. `None` once a part of it is sent.
     statement_start: Option<usize>,
+    /// The encoder may hold this much before more memory is reserved.
+    held_bytes_max: usize,
 }
 
 impl Output {
     /// `start` is told when the response can begin.
     pub async fn new(cx: &Context, format: Format, start: oneshot::Sender<Start>) -> Result<Self> {
         let sink = Sink::new(cx, format, start).await?;
-        let encoder: Box<dyn Encoder> =
-            if format.is_csv { Box::new(Csv::new(format)) } else { Box::new(Json::new(format)) };
-        Ok(Self { encoder, sink, text: Vec::new(), statement_start: Some(0) })
+        let encoder: Box<dyn Encoder> = match format.encoding {
+            Encoding::Json => Box::new(Json::new(format)),
+            Encoding::Csv => Box::new(Csv::new(format)),
+            Encoding::MessagePack => Box::new(MessagePack::new(format)),
+        };
+        Ok(Self { encoder, sink, text: Vec::new(), statement_start: Some(0), held_bytes_max: PART_BYTES })
     }
 
     /// Sets the zone of the statement's RFC 3339 times. Each statement begins with UTC.
@@ -61,7 +66,22 @@ impl Output {
     /// yields to other tasks now and then.
     pub async fn row(&mut self, time_ns: Option<i64>, values: &[Value]) -> Result<()> {
         self.encoder.row(time_ns, values, &mut self.text)?;
-        if self.text.len() >= PART_BYTES { self.send().await } else { Ok(()) }
+        if self.is_full() { self.make_room().await } else { Ok(()) }
+    }
+
+    fn is_full(&self) -> bool {
+        self.text.len() >= PART_BYTES || self.encoder.held_bytes() > self.held_bytes_max
+    }
+
+    async fn make_room(&mut self) -> Result<()> {
+        if self.text.len() >= PART_BYTES {
+            return self.send().await;
+        }
+        let bytes = self.encoder.held_bytes() + PART_BYTES;
+        self.sink.hold(bytes)?;
+        self.held_bytes_max = bytes;
+        tokio::task::yield_now().await;
+        Ok(())
     }
 
     async fn send(&mut self) -> Result<()> {
@@ -72,8 +92,8 @@ impl Output {
     }
 
     pub async fn begin_statement(&mut self, id: usize) -> Result<()> {
-        if self.text.len() >= PART_BYTES {
-            self.send().await?;
+        if self.is_full() {
+            self.make_room().await?;
         }
         self.statement_start = Some(self.text.len());
         self.encoder.begin_statement(id);

@@ -11,16 +11,18 @@ use gateway_http::GZIP_BYTES_MIN;
 use model::{Code, Error, Result};
 use tokio::sync::oneshot;
 
-use super::encoder::Format;
+use super::encoder::{Encoding, Format};
 use super::indent::Indenter;
+use super::msgpack::TOO_LARGE_HINT;
 use crate::context::{Context, Memory};
 
+/// Text is sent, and other tasks get their turn, once there is this much.
+pub(super) const PART_BYTES: usize = 128 << 10;
 /// Three parts in the queue, one in the transport, and one that is being encoded or waits for the queue.
 const PARTS_HELD: usize = 5;
 
 /// How a successful response begins.
 pub(crate) struct Start {
-    pub is_csv: bool,
     pub is_gzip: bool,
     /// `None` if the body comes through the queue.
     pub whole_body: Option<Bytes>,
@@ -33,6 +35,8 @@ pub(super) struct Sink {
     session: Session,
     memory: Memory,
     part_bytes_max: usize,
+    /// The reservation for the largest MessagePack document. It lasts until the response ends.
+    document_bytes: usize,
     indenter: Option<Indenter>,
     format: Format,
     gzip: Option<GzEncoder<Vec<u8>>>,
@@ -47,7 +51,8 @@ impl Sink {
             session: cx.session.clone(),
             memory: cx.memory().await?,
             part_bytes_max: 0,
-            indenter: (format.is_pretty && !format.is_csv).then(Indenter::default),
+            document_bytes: 0,
+            indenter: (format.is_pretty && format.encoding == Encoding::Json).then(Indenter::default),
             format,
             gzip: None,
             is_broken: false,
@@ -66,16 +71,41 @@ impl Sink {
     /// Fails unless a part of this size may be sent. Nothing is lost then, so an error can still take its place.
     pub fn admit(&mut self, text_bytes: usize) -> Result<()> {
         self.session.check_open()?;
+        let text_bytes = if self.splits(text_bytes) { PART_BYTES } else { text_bytes };
         if text_bytes > self.part_bytes_max {
             // Indenting puts each value on a line of its own.
             let growth = if self.indenter.is_some() { 8 } else { 1 };
-            self.memory.resize(text_bytes * growth * PARTS_HELD)?;
+            self.memory.resize(text_bytes * growth * PARTS_HELD + self.document_bytes)?;
             self.part_bytes_max = text_bytes;
         }
         Ok(())
     }
 
+    /// Reserves memory for a MessagePack document of this size, and for sending it.
+    pub fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.session.check_open()?;
+        let reserved = self.memory.resize(PART_BYTES * PARTS_HELD + bytes);
+        reserved.map_err(|error| error.hint(format!("{TOO_LARGE_HINT}, or raise query_memory_bytes")))?;
+        (self.part_bytes_max, self.document_bytes) = (PART_BYTES, bytes);
+        Ok(())
+    }
+
+    /// Whether the text is sent in several parts. Only a MessagePack document can be much longer than a row.
+    fn splits(&self, text_bytes: usize) -> bool {
+        self.format.encoding == Encoding::MessagePack && text_bytes > PART_BYTES
+    }
+
     pub async fn send(&mut self, text: Vec<u8>) -> Result<()> {
+        if !self.splits(text.len()) {
+            return self.send_part(text).await;
+        }
+        for part in text.chunks(PART_BYTES) {
+            self.send_part(part.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_part(&mut self, text: Vec<u8>) -> Result<()> {
         self.is_broken = true;
         let part = self.encode(text, false)?;
         self.begin(None)?;
@@ -85,14 +115,17 @@ impl Sink {
         Ok(())
     }
 
-    pub async fn finish(mut self, text: Vec<u8>) -> Result<()> {
+    pub async fn finish(mut self, mut text: Vec<u8>) -> Result<()> {
+        if self.splits(text.len()) {
+            self.send(std::mem::take(&mut text)).await?;
+        }
         let part = self.encode(text, true)?;
         if self.has_started() { self.queue.finish(part).await } else { self.begin(Some(part)) }
     }
 
     fn begin(&mut self, whole_body: Option<Bytes>) -> Result<()> {
         let Some(start) = self.start.take() else { return Ok(()) };
-        let sent = start.send(Start { is_csv: self.format.is_csv, is_gzip: self.gzip.is_some(), whole_body });
+        let sent = start.send(Start { is_gzip: self.gzip.is_some(), whole_body });
         sent.map_err(|_| Error::of(Code::Terminated))
     }
 

@@ -137,3 +137,25 @@ fn indenting_does_not_depend_on_the_parts() {
         assert_eq!(String::from_utf8(text).unwrap(), expected);
     }
 }
+
+/// InfluxDB's bytes, except that an array of unknown length has its longest form.
+#[test]
+fn msgpack_has_its_lengths_and_an_error_replaces_rows() {
+    let (mut encoder, mut out) = (MessagePack::new(Format::default()), Vec::new());
+    encoder.begin_statement(0);
+    write_series(&mut encoder, "a", &[Value::Integer(200), Value::Float(1.0)], &mut out).unwrap();
+    encoder.end_statement(&[], &mut out);
+    encoder.begin_statement(1);
+    write_series(&mut encoder, "b", &[Value::Null], &mut out).unwrap();
+    assert!(encoder.fail_statement("e", &mut out));
+    assert!(out.is_empty() && encoder.held_bytes() > 0);
+    encoder.finish(&mut out);
+    let expected: [&[u8]; 5] = [
+        b"\x81\xa7results\xdd\0\0\0\x02\x82\xacstatement_id\0\xa6series\xdd\0\0\0\x01",
+        b"\x84\xa4name\xa1m\xa4tags\x81\xa1h\xa1a\xa7columns\x92\xa4time\xa1v\xa6values\xdd\0\0\0\x02",
+        b"\x92\xc7\x0c\x05\0\0\0\0\0\0\0\0\0\0\0\0\xd1\0\xc8",
+        b"\x92\xc7\x0c\x05\0\0\0\0\0\0\0\x01\0\0\0\0\xcb\x3f\xf0\0\0\0\0\0\0",
+        b"\x81\xa5error\xa1e",
+    ];
+    assert_eq!(out, expected.concat());
+}
