@@ -111,7 +111,7 @@ def test_a_result_that_does_not_fit_says_what_to_do(tmp_path):
         assert len(own.query(large).rows) == 5_000
         assert len(documents(own, large, chunked="true", chunk_size=100)[1]) == 50
         # The memory is free again.
-        assert len(documents(own, f"{large} LIMIT 1500")[1][0]["results"][0]["series"][0]["values"]) == 1_500
+        assert len(documents(own, f"{large} LIMIT 800")[1][0]["results"][0]["series"][0]["values"]) == 800
 
 
 def clients(pair, kind):

@@ -84,6 +84,8 @@ impl Sink {
     /// Reserves memory for a MessagePack document of this size, and for sending it.
     pub fn hold(&mut self, bytes: usize) -> Result<()> {
         self.session.check_open()?;
+        // A buffer that grows is copied.
+        let bytes = 2 * bytes;
         let reserved = self.memory.resize(PART_BYTES * PARTS_HELD + bytes);
         reserved.map_err(|error| error.hint(format!("{TOO_LARGE_HINT}, or raise query_memory_bytes")))?;
         (self.part_bytes_max, self.document_bytes) = (PART_BYTES, bytes);
