@@ -111,13 +111,14 @@ def test_an_empty_policy_gives_empty_results(new: Pair) -> None:
         "SELECT count(v) FROM {}./.*/",
         "SELECT v FROM {}.absent",
         "SHOW FIELD KEYS FROM {}.m",
+        "SHOW SERIES FROM {}.m",
         "SHOW SERIES FROM {}.m WHERE time > 0",
     ]:
         assert new.query(text.format("empty")).series == []
         assert not new.query(text.format("full")).error
         assert str(new.query(text.format("absent")).error).startswith("retention policy not found: absent")
     assert new.query("SELECT v FROM m", rp="empty").series == []
-    for text in ["SHOW SERIES FROM empty.m", "SHOW TAG KEYS FROM empty.m", "SHOW TAG VALUES FROM empty.m WITH KEY = h"]:
+    for text in ["SHOW TAG KEYS FROM empty.m", "SHOW TAG VALUES FROM empty.m WITH KEY = h"]:
         assert not new.query(text).error
 
 
@@ -155,7 +156,7 @@ def test_less_than_a_day_is_raised(new: Pair) -> None:
 def test_points_stay_in_their_policy_when_the_default_changes(new: Pair) -> None:
     run(new, "CREATE DATABASE $d")
     new.write(aged(1))
-    contents = "SELECT v FROM m; SELECT v FROM autogen.m; SELECT v FROM b.m; SHOW FIELD KEYS; SHOW SERIES"
+    contents = "SELECT v FROM m; SELECT v FROM autogen.m; SELECT v FROM b.m; SHOW FIELD KEYS; SHOW SERIES FROM b.m"
     for age, text in enumerate(
         [
             create("b", "30d", "DEFAULT"),
@@ -189,7 +190,9 @@ def test_a_default_policy_that_comes_before_the_points_gets_those_of_sql(new: Pa
         ("", "p 1", create('"p 1"', "30d", "DEFAULT")),
     ],
 )
-def test_create_names_the_alter_instead_of_shortening(new: Pair, sql: Sql, options: str, policy: str, text: str) -> None:
+def test_create_names_the_alter_instead_of_shortening(
+    new: Pair, sql: Sql, options: str, policy: str, text: str
+) -> None:
     server = new.tidemark
     sql(f"CREATE DATABASE {server.database} PRECISION 'ns' KEEP 106580 {options}")
     server.write(aged(1, 100), rp=policy)
@@ -225,6 +228,8 @@ def test_drop_removes_only_the_series_of_its_policy(new: Pair, sql: Sql, dropped
     assert new.tidemark.query("SHOW MEASUREMENTS").rows == [["m"], *sorted([f"of_{name}"] for name in others)]
     name = new.tidemark.database
     assert sql(f"SELECT COUNT(*) FROM information_schema.ins_tables WHERE db_name = '{name}'") == [[4]]
+    if dropped != "a":
+        assert str(new.query(f"SELECT v FROM {dropped}.m").error).startswith(f"retention policy not found: {dropped}")
     run(new, create(dropped, "9d"))
     for source in ["m", *(f"{policy}./.*/" for policy in policies)]:
         assert not new.query(f"SELECT v FROM {source}").error
