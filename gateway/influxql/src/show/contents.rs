@@ -119,7 +119,8 @@ pub(super) async fn field_keys(cx: &Context, show: &Show, output: &mut Output) -
         let (mut name, mut fields) = ("", BTreeMap::new());
         for measurement in policies {
             tokio::task::coop::consume_budget().await;
-            if has_rows(cx, measurement, searched).await? {
+            // The search for the fields of a policy also shows whether it has rows.
+            if measurement.has_policies() || has_rows(cx, measurement, searched).await? {
                 let mut schema = measurement.schema();
                 source::keep_fields_of_policy(cx, measurement, &mut schema, TimeRange::ALL).await?;
                 name = &measurement.name;

@@ -33,7 +33,7 @@ pub(crate) async fn schema(cx: &Context, measurements: &[Measurement], select: &
         }
     }
     let mut shared = merged.shared_names();
-    let has_policies = measurements.iter().any(|measurement| measurement.policy_tag().is_some());
+    let has_policies = measurements.iter().any(Measurement::has_policies);
     if shared.is_empty() && !has_policies {
         return Ok(merged);
     }
@@ -73,7 +73,7 @@ pub(crate) async fn keep_fields_of_policy(
     schema: &mut Schema,
     time: TimeRange,
 ) -> Result<()> {
-    if measurement.policy_tag().is_some() {
+    if measurement.has_policies() {
         for name in without_values(cx, measurement, schema.fields.keys().cloned().collect(), time).await? {
             schema.fields.remove(&name);
         }

@@ -63,6 +63,11 @@ impl Measurement {
         })
     }
 
+    /// Whether the super table can have series in several retention policies.
+    pub fn has_policies(&self) -> bool {
+        self.policy_tag().is_some()
+    }
+
     /// The tag that holds the retention policy, once a point has named one.
     pub(super) fn policy_tag(&self) -> Option<&ColumnDef> {
         self.stable.schema.tag(RETENTION_POLICY).map(|(_, tag)| tag).filter(|tag| tag.data_type.is_string())
