@@ -45,15 +45,16 @@ pub use spec::{
 };
 pub use state::{
     AlertOffsets, CHAINS_BYTES_MAX, Catalog, ChangeId, ClusterCommand, Command, Consumer, ConsumerState,
-    Database, Dnode, DocumentChange, Documents, Event, Group, GroupKey, Identified, IntegrationChange,
-    Intent, IntentKind, KafkaAddress, KafkaCatalog, KafkaChange, KafkaGeneration, KafkaGenerationMember,
-    KafkaMapping, KafkaPartition, KafkaPartitionState, KafkaProtocol, LostVgroup, Metadata, MnodeState, Move,
-    MqttAccess, MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee,
-    MqttGrants, MqttMapping, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId,
-    MqttSessionKey, MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place,
-    Placement, Privileges, QueueChange, ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges,
-    RootChain, RuleChange, Settled, Stables, StreamChange, SweepToken, TableGrantAction, TableGrantChange,
-    Token, TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    ContinuousChange, ContinuousQuery, ContinuousStatus, ContinuousStatuses, Database, Dnode, DocumentChange,
+    Documents, Event, Group, GroupKey, Identified, IntegrationChange, Intent, IntentKind, KafkaAddress,
+    KafkaCatalog, KafkaChange, KafkaGeneration, KafkaGenerationMember, KafkaMapping, KafkaPartition,
+    KafkaPartitionState, KafkaProtocol, LostVgroup, Metadata, MissedRange, MnodeState, Move, MqttAccess,
+    MqttAppliedBatch, MqttCatalog, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttGrants,
+    MqttMapping, MqttOwner, MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey,
+    MqttSessionOutcome, MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement,
+    Privileges, QueueChange, ROOT, Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain,
+    RuleChange, Settled, Stables, StreamChange, SweepToken, TableGrantAction, TableGrantChange, Token,
+    TokenOptions, TokenSpec, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
 };
 pub use vnode_control::{
     FinalState, GroupStart, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl,

@@ -64,6 +64,9 @@ pub enum Feature {
     /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
     ClosedRight,
 
+    /// The mnode stores continuous queries, which the previous release would not run.
+    ContinuousQueries,
+
     /// A stream stands for a materialized view, which the previous release could neither refresh nor drop.
     MaterializedViews,
 
@@ -104,6 +107,8 @@ impl Feature {
             Self::ChainLevels => (12, "marking a rule chain with its level"),
 
             Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
+
+            Self::ContinuousQueries => (12, "a continuous query"),
 
             Self::MaterializedViews => (12, "a materialized view"),
 

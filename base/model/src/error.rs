@@ -440,6 +440,9 @@ codes! {
     DocumentInvalid = 0x7172, Invalid, false, "invalid dashboard or saved query", "docs/dashboards.md lists the limits";
     DocumentChanged = 0x7173, State, false, "dashboard or saved query has changed since it was read",
         "nothing was stored: open it again and repeat the change";
+    ContinuousQueryExists = 0x7190, Exists, false, "continuous query already exists",
+        "its statement differs from this one: run DROP CONTINUOUS QUERY first, or choose another name";
+    ContinuousQueryLimit = 0x7191, Limit, false, "no room for the continuous query", "drop those that are no longer used";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

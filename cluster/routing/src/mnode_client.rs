@@ -148,6 +148,15 @@ pub trait MnodeClient: fmt::Debug + Send + Sync {
         progress: StreamProgress,
     ) -> BoxFuture<'_, Result<()>>;
 
+    /// Confirms that this node leads the mnode, and that its replica has every change.
+    fn confirm_leadership(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// The statuses of all continuous queries, from this node's replica. The caller checks privileges.
+    fn continuous_statuses(&self) -> Result<mnode::ContinuousStatuses>;
+
+    /// Stores the statuses of some continuous queries. Fails unless this node leads the mnode.
+    fn store_continuous_statuses(&self, statuses: mnode::ContinuousStatuses) -> BoxFuture<'_, Result<()>>;
+
     /// Tells WAL retention where alerts resume.
     fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>>;
 }
@@ -275,6 +284,8 @@ pub enum MetadataChange {
     },
     /// Needs [`model::Feature::TableGrants`].
     TableGrant(stored_types::Protobuf<mnode::TableGrantChange>),
+    /// Needs [`model::Feature::ContinuousQueries`].
+    Continuous(stored_types::Protobuf<mnode::ContinuousChange>),
 }
 
 impl MetadataChange {
@@ -285,6 +296,12 @@ impl MetadataChange {
             database: database.to_owned(),
             action,
         }))
+    }
+
+    /// CREATE or DROP CONTINUOUS QUERY.
+    #[must_use]
+    pub const fn continuous(change: mnode::ContinuousChange) -> Self {
+        Self::Continuous(stored_types::Protobuf(change))
     }
 
     /// The form in which another node gets all of the change.

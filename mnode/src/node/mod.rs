@@ -4,6 +4,7 @@ mod admission;
 mod checkpoint;
 mod cluster;
 mod consumers;
+mod continuous;
 mod ddl;
 mod driver;
 mod empty_groups;

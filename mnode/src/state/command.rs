@@ -12,6 +12,7 @@ use model::{
 use super::alerts::AlertOffsets;
 use super::changes::Identified;
 use super::cluster::ClusterCommand;
+use super::continuous::{ContinuousChange, ContinuousStatuses};
 use super::documents::DocumentChange;
 use super::group::{GroupKey, Settled};
 use super::integrations::IntegrationChange;
@@ -141,6 +142,10 @@ pub enum Command {
     ClaimStream { id: StreamId, from_epoch: u64 },
     /// Stores a stream's progress, if its epoch is still `epoch`.
     CheckpointStream { id: StreamId, epoch: u64, progress: StreamProgress },
+    /// CREATE or DROP CONTINUOUS QUERY
+    Continuous { by: String, change: ContinuousChange },
+    /// Replaces the statuses of some continuous queries.
+    StoreContinuousStatuses { statuses: ContinuousStatuses },
     /// Stores the offsets of alerts, by their topics.
     CheckpointAlerts { offsets: BTreeMap<TopicId, AlertOffsets> },
     /// A command that a node may send more than once. It is applied once.

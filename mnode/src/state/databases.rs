@@ -168,6 +168,7 @@ impl MnodeState {
             self.end_all_mqtt_sessions();
         }
         self.drop_streams_of(&info.name);
+        self.continuous.remove(&|query| query.database == info.id);
         // Last, because the proposer waits for the last intent.
         events.extend(self.log_intent(info.id, IntentKind::DropDatabase { database: info }, time_ns));
         events.push(Event::Catalog);

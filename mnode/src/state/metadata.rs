@@ -17,11 +17,12 @@ use super::rules::Rules;
 use super::streams::Streams;
 use super::user_map::SharedUsers;
 use super::{
-    Catalog, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token, User, settings,
+    Catalog, ContinuousQuery, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token,
+    User, settings,
 };
 
 /// An immutable snapshot of the catalog, the integrations, the MQTT and Kafka catalogs, the queues and rule chains, the users,
-/// their tokens, the documents, the settings, the dnodes and the placement.
+/// their tokens, the documents, the continuous queries, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -44,6 +45,7 @@ pub struct Metadata {
     streams: Streams,
     kafka: Arc<KafkaCatalog>,
     documents: Arc<Documents>,
+    continuous_queries: Arc<[Arc<ContinuousQuery>]>,
 }
 
 impl Metadata {
@@ -73,6 +75,7 @@ impl Metadata {
             streams: state.streams.clone(),
             kafka: Arc::clone(&state.kafka),
             documents: Arc::clone(&state.documents),
+            continuous_queries: Arc::clone(&state.continuous.queries),
         }
     }
 
@@ -232,6 +235,12 @@ impl Metadata {
     #[must_use]
     pub fn documents(&self) -> &Documents {
         &self.documents
+    }
+
+    /// All continuous queries in order of creation.
+    #[must_use]
+    pub fn continuous_queries(&self) -> &[Arc<ContinuousQuery>] {
+        &self.continuous_queries
     }
 
     /// Whether an integration of `user` may forward the MQTT messages that `filter` matches.

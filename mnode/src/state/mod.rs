@@ -8,6 +8,7 @@ mod changes;
 mod cluster;
 mod command;
 mod consumer;
+mod continuous;
 mod databases;
 mod documents;
 mod extend;
@@ -63,6 +64,7 @@ pub(crate) use cluster::{Cluster, MNODES_DEFAULT, unknown_dnode};
 pub use cluster::{ClusterCommand, Dnode, Move, Placement};
 pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
+pub use continuous::{ContinuousChange, ContinuousQuery, ContinuousStatus, ContinuousStatuses, MissedRange};
 pub use documents::{DocumentChange, Documents};
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
@@ -108,7 +110,7 @@ pub enum Event {
         intent: Option<u64>,
     },
     /// The catalog, the streams, the integrations, the queues and rule chains, the Kafka catalog, the documents, the
-    /// dnodes or the placement changed.
+    /// continuous queries, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -191,6 +193,7 @@ pub struct MnodeState {
     kafka_generations: BTreeMap<String, Arc<KafkaGeneration>>,
     sweep_token: SweepToken,
     table_grants: grant_list::TableGrants,
+    continuous: continuous::ContinuousQueries,
 }
 
 impl Default for MnodeState {
@@ -222,6 +225,7 @@ impl Default for MnodeState {
             kafka_generations: BTreeMap::new(),
             sweep_token: SweepToken::default(),
             table_grants: grant_list::TableGrants::default(),
+            continuous: continuous::ContinuousQueries::default(),
         }
     }
 }
@@ -269,6 +273,7 @@ impl MnodeState {
             | Command::Expire { .. }
             | Command::Delete { .. }
             | Command::StoreKafkaGeneration { .. }
+            | Command::StoreContinuousStatuses { .. }
             | Command::CheckpointAlerts { .. } => Ok(()),
             Command::Set { by, name, value } => self.check_set(by, name, *value),
             Command::CreateUser { .. }
@@ -330,6 +335,7 @@ impl MnodeState {
                 self.check_drop_view(by, database, name, *if_exists)
             }
             Command::Stream { by, change } => self.check_stream(by, change),
+            Command::Continuous { by, change } => self.check_continuous(by, change),
             Command::ClaimStream { id, from_epoch: epoch } | Command::CheckpointStream { id, epoch, .. } => {
                 self.running_stream(*id, *epoch).map(drop)
             }
@@ -420,6 +426,8 @@ impl MnodeState {
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),
             Command::DropView { database, name, .. } => self.apply_drop_view(database, name),
             Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
+            Command::Continuous { by, change } => self.apply_continuous(by, change, time_ns),
+            Command::StoreContinuousStatuses { statuses } => self.apply_continuous_statuses(statuses),
             Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
             Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
             Command::CheckpointAlerts { offsets } => self.apply_checkpoint_alerts(offsets),

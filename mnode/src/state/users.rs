@@ -71,6 +71,7 @@ impl MnodeState {
                 }
                 self.check_user_has_no_chain(name)?;
                 self.check_user_has_no_stream(by, name)?;
+                self.check_user_has_no_continuous_query(name)?;
                 if *if_exists { Ok(()) } else { self.user(name).map(|_| ()) }
             }
             Command::Grant { by, user, grant } => {

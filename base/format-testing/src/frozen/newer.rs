@@ -14,6 +14,7 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::ConfirmDrop", Some(Feature::LossCalls)),
     ("OffsetRecord::OwnerLost", Some(Feature::GroupStarts)),
     ("MetadataChange::TableGrant", Some(Feature::TableGrants)),
+    ("MetadataChange::Continuous", Some(Feature::ContinuousQueries)),
     ("Order::SetOwnerWithStart", Some(Feature::GroupStarts)),
     ("Request::Abandon", Some(Feature::GroupStarts)),
     ("Request::StoredStreams", Some(Feature::StreamHorizons)),

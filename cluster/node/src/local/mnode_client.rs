@@ -102,6 +102,7 @@ impl MnodeClient for LocalMnode {
                 Change::Mqtt(change) => mnode.change_mqtt(by, change).await,
                 Change::Kafka(change) => mnode.change_kafka(by, change).await,
                 Change::Document(change) => mnode.change_document(by, change).await,
+                Change::Continuous(change) => mnode.change_continuous(by, change.0).await,
             }
         })
     }
@@ -255,6 +256,18 @@ impl MnodeClient for LocalMnode {
         progress: StreamProgress,
     ) -> BoxFuture<'_, Result<()>> {
         self.0.checkpoint_stream(id, epoch, progress)
+    }
+
+    fn confirm_leadership(&self) -> BoxFuture<'_, Result<()>> {
+        self.0.read_barrier()
+    }
+
+    fn continuous_statuses(&self) -> Result<mnode::ContinuousStatuses> {
+        Ok(self.0.continuous_statuses())
+    }
+
+    fn store_continuous_statuses(&self, statuses: mnode::ContinuousStatuses) -> BoxFuture<'_, Result<()>> {
+        self.0.store_continuous_statuses(statuses)
     }
 
     fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>> {

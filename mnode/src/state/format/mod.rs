@@ -1,6 +1,7 @@
 //! The bytes of commands and snapshots. Format 2 is written; formats 1 and 2 are read.
 
 mod command;
+mod continuous;
 mod documents;
 mod kafka;
 mod level;

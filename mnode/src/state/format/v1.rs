@@ -49,6 +49,7 @@ frozen!(struct MnodeState => state::MnodeState {
     kafka_generations: BTreeMap::new(),
     sweep_token: state::SweepToken::default(),
     table_grants: state::grant_list::TableGrants::default(),
+    continuous: state::continuous::ContinuousQueries::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

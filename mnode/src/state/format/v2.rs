@@ -33,7 +33,8 @@ message!(
         removed_groups,
         kafka_generations,
         sweep_token,
-        table_grants
+        table_grants,
+        continuous
     }
 );
 message!(state::SweepToken = pb::SweepToken { current, previous } or default);
@@ -99,6 +100,8 @@ oneof!(state::Command = pb::Command in command {
     RemoveGroups { database, vgroups, groups },
     StoreKafkaGeneration { group, generation },
     ReplaceSweepToken { expected, next },
+    Continuous { by, change },
+    StoreContinuousStatuses { statuses },
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

@@ -300,6 +300,18 @@ impl MnodeClient for ClusterMnode {
         Box::pin(async move { self.mnode.get()?.checkpoint_stream(id, epoch, progress).await })
     }
 
+    fn confirm_leadership(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.mnode.get()?.read_barrier().await })
+    }
+
+    fn continuous_statuses(&self) -> Result<mnode::ContinuousStatuses> {
+        Ok(self.mnode.get()?.continuous_statuses())
+    }
+
+    fn store_continuous_statuses(&self, statuses: mnode::ContinuousStatuses) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.mnode.get()?.store_continuous_statuses(statuses).await })
+    }
+
     fn checkpoint_alerts(&self, offsets: BTreeMap<TopicId, AlertOffsets>) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.call(Request::CheckpointAlerts(offsets)).await })
     }
