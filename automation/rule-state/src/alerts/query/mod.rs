@@ -4,7 +4,7 @@
 //! - `compile` makes the topic that stores one, and `run` is its task.
 //! - `select` runs the query once, and `checkpoint` stores the keys that wait for FOR.
 //! - `sources` checks what a query reads, `rows` finds the keys of a result, and `originator` names them.
-//! - `keys` decides what to raise and clear, and `schedule` when to run. Both are synchronous.
+//! - `keys` decides what to raise and clear. It is synchronous.
 
 mod checkpoint;
 mod compile;
@@ -12,7 +12,6 @@ mod keys;
 mod originator;
 mod rows;
 mod run;
-mod schedule;
 mod select;
 mod sources;
 

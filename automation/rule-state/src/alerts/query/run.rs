@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use change_tasks::Restart;
+use change_tasks::{Period, Restart, Schedule, wait_until};
 use model::alert::{AlertQuery, Details, HoldKind};
 use model::series::is_generated_name;
 use model::{Backoff, Clock as _, Error, Result, Value};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::checkpoint;
 use super::keys::{Change, Keys, Run, Waiting};
 use super::rows::Returned;
-use super::schedule::Schedule;
 use super::select::select;
 use crate::alarms::NS_PER_MS;
 use crate::alerts::publisher::Publisher;
@@ -23,8 +22,6 @@ use crate::service::AlertStatus;
 
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// How often a waiting alert checks whether the clock was set back.
-const WAIT_MAX: Duration = Duration::from_secs(10);
 /// A crash loses at most this much of the time that keys have waited.
 const CHECKPOINT_PERIOD_MS: u64 = 10_000;
 
@@ -52,7 +49,7 @@ struct Attempt<'a> {
     query: &'a AlertQuery,
     /// The term in which this node leads the alarms.
     term: u64,
-    schedule: Schedule,
+    schedule: Schedule<Period>,
     keys: Keys,
     publisher: Publisher,
     /// The count of foreign clears at which `keys` got the active alarms.
@@ -75,7 +72,7 @@ impl<'a> Attempt<'a> {
             task,
             query,
             term,
-            schedule: Schedule::new(query.every_ms, alert.id),
+            schedule: Schedule::new(Period::new(query.every_ms, alert.id)),
             keys: Keys::new(alert.duration_ms, saved.clone()),
             publisher,
             foreign_clears: None,
@@ -91,7 +88,7 @@ impl<'a> Attempt<'a> {
             let now_ms = engine.now_ms();
             let due_ms = match task.definition.alert.hold_at(now_ms) {
                 Some(hold) if hold.kind == HoldKind::Paused => hold.until_ms.unwrap_or(i64::MAX),
-                _ => self.schedule.next_ms(now_ms),
+                _ => self.schedule.next_ns(now_ms.saturating_mul(NS_PER_MS)).div_euclid(NS_PER_MS),
             };
             let due_ns = due_ms.saturating_mul(NS_PER_MS);
             let wake_ns = self.publisher.next_timer_ns().map_or(due_ns, |timer_ns| timer_ns.min(due_ns));
@@ -104,7 +101,7 @@ impl<'a> Attempt<'a> {
                 if is_due {
                     return Some(fetch(task, query, active).await);
                 }
-                let _ = timeout(WAIT_MAX, engine.clock().sleep_until(wake_ns)).await;
+                wait_until(engine.clock(), wake_ns).await;
                 None
             };
             let fetched = tokio::select! {
@@ -116,7 +113,7 @@ impl<'a> Attempt<'a> {
                 Some(Ok(fetched)) => self.apply(fetched).await?,
                 Some(Err(error)) => {
                     // From now, so that a query that times out does not run without a break.
-                    self.schedule.note_run(engine.now_ms(), None);
+                    self.schedule.note_run(engine.now_ms().saturating_mul(NS_PER_MS), None);
                     report_failure(task, &error);
                 }
                 None => {}
@@ -132,8 +129,8 @@ impl<'a> Attempt<'a> {
 
     async fn apply(&mut self, Fetched { rows, time_ms, queued, took }: Fetched) -> Result<()> {
         self.follow_alarms().await?;
-        let took_ms = i64::try_from(took.as_millis()).unwrap_or(i64::MAX);
-        let passed_ms = self.schedule.note_run(time_ms, Some(took_ms));
+        let took_ns = i64::try_from(took.as_nanos()).unwrap_or(i64::MAX);
+        let passed_ms = self.schedule.note_run(time_ms.saturating_mul(NS_PER_MS), Some(took_ns)) / NS_PER_MS;
         let holds_alarms = self.task.definition.alert.clear_condition.is_some();
         let clears = |key: &str| !holds_alarms || rows.clearing.contains_key(key);
         let changes = self.keys.step(Run { time_ms, passed_ms }, &rows.raising, &clears);
