@@ -7,6 +7,7 @@ use std::time::Duration;
 use ::executor::Executor;
 use engine::{Engine, Limits};
 use futures::future::OptionFuture;
+use gateway_influxql::ContinuousSupervisor;
 use model::{Code, Error, Result};
 use node::cluster::ClusterNode;
 use node::local::LocalNode;
@@ -44,6 +45,7 @@ pub(super) struct Server {
     cleanup: JoinHandle<()>,
     streams: StreamSupervisor,
     alerts: AlertSupervisor,
+    continuous: ContinuousSupervisor,
     executor: Option<Executor>,
 }
 
@@ -154,6 +156,7 @@ impl Server {
         });
         let streams = StreamSupervisor::start(&services.engine);
         let alerts = AlertSupervisor::start(&services.rules);
+        let continuous = ContinuousSupervisor::start(&services.engine);
         let mut server = Self {
             node,
             services,
@@ -165,6 +168,7 @@ impl Server {
             cleanup,
             streams,
             alerts,
+            continuous,
             executor: None,
         };
         if config.roles.value == Roles::All {
@@ -208,8 +212,9 @@ impl Server {
         &self.optional_ports
     }
 
-    /// Stops the executor, the streams and the alerts, transfers leaderships, stops accepting calls, waits up to [`DRAIN`] for
-    /// those in progress, then flushes and closes the data. A node of a cluster first ends its MQTT connections.
+    /// Stops the executor, the streams, the alerts and the continuous queries, transfers leaderships, stops accepting calls,
+    /// waits up to [`DRAIN`] for those in progress, then flushes and closes the data. A node of a cluster first ends its MQTT
+    /// connections.
     ///
     /// # Errors
     /// The first failure. Everything else is still closed.
@@ -227,7 +232,7 @@ impl Server {
         if let Some(executor) = self.executor.take() {
             executor.stop().await;
         }
-        tokio::join!(self.streams.stop(), self.alerts.stop());
+        tokio::join!(self.streams.stop(), self.alerts.stop(), self.continuous.stop());
         self.cleanup.abort();
         if let Some(cluster) = self.node.cluster() {
             cluster.hand_over().await;

@@ -1,14 +1,14 @@
 //! InfluxQL on `/query`, for the dashboards and programs of InfluxDB 1.
 //!
 //! Statements become syntax trees of the dialect, never SQL text, and run in the user's session. The engine computes what it
-//! can. This crate adds what InfluxDB does differently, while each series streams out. It stores nothing, and does not serve
-//! InfluxDB's write routes. Above `source`, times are nanoseconds since the epoch.
+//! can. This crate adds what InfluxDB does differently, while each series streams out. It also runs continuous queries, which the mnode
+//! stores. It does not serve InfluxDB's write routes. Above `source`, times are nanoseconds since the epoch.
 //!
 //! Each module imports only those after it:
 //!
 //! 1. `http`: the route, its parameters and its statuses.
 //! 2. `statement`: runs the statements of a request in order.
-//! 3. `show`, `change`, `into`, `select`: one module for each kind of statement.
+//! 3. `continuous`, `show`, `change`, `into`, `select`: one module for each kind of statement.
 //! 4. `source`: all reading through the engine.
 //! 5. `eval`: windows, aggregates, fill and transformations, without I/O.
 //! 6. `plan`: checks a SELECT and resolves its names, without I/O.
@@ -19,6 +19,7 @@
 
 mod change;
 mod context;
+mod continuous;
 mod eval;
 mod http;
 mod into;
@@ -31,6 +32,7 @@ mod source;
 mod statement;
 mod syntax;
 
+pub use self::continuous::ContinuousSupervisor;
 pub use self::http::routes;
 
 #[cfg(test)]

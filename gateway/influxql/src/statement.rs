@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::output::Output;
 use crate::syntax::Name;
 use crate::syntax::ast::Statement;
-use crate::{change, into, select, show};
+use crate::{change, continuous, into, select, show};
 
 const NOT_EXECUTED: &str = "not executed";
 
@@ -64,6 +64,10 @@ async fn run(cx: &Context, statement: &Statement, output: &mut Output) -> Result
     let result = match statement {
         Statement::Select(query) => select::run(cx, query, output).await,
         Statement::SelectInto(query) => into::run(cx, query, output).await,
+        Statement::CreateContinuousQuery(query) => Box::pin(continuous::create(cx, query)).await,
+        Statement::DropContinuousQuery { database, name } => continuous::drop_query(cx, database, name).await,
+        Statement::ShowContinuousQueries => continuous::show_queries(cx, output).await,
+        Statement::ShowContinuousStatus => continuous::show_status(cx, output).await,
         Statement::Refused(refusal) => Err(refusal.error()),
         _ if is_change(statement) => change::run(cx, statement).await,
         _ => show::run(cx, statement, output).await,
@@ -126,6 +130,7 @@ pub(crate) fn change_keywords(statement: &Statement) -> Option<&'static str> {
         Statement::Select(_)
         | Statement::ShowDatabases
         | Statement::ShowContinuousQueries
+        | Statement::ShowContinuousStatus
         | Statement::ShowRetentionPolicies { .. }
         | Statement::Show(_)
         | Statement::Refused(_) => None,

@@ -35,6 +35,8 @@ pub enum Statement {
     SelectInto(Box<SelectInto>),
     ShowDatabases,
     ShowContinuousQueries,
+    /// `SHOW CONTINUOUS QUERIES STATUS`, which InfluxDB lacks.
+    ShowContinuousStatus,
     /// `SHOW RETENTION POLICIES [ON database]`.
     ShowRetentionPolicies {
         database: Option<String>,

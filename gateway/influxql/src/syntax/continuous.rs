@@ -4,7 +4,7 @@ use chrono::{DateTime, SecondsFormat};
 use model::Result;
 
 use super::ast::{
-    Comparison, ContinuousQuery, Dimension, Expr, ExprKind, Literal, Place, Select, SelectInto,
+    Comparison, ContinuousQuery, Dimension, Expr, ExprKind, Literal, Place, Select, SelectInto, Statement,
 };
 use super::lexer::Token;
 use super::parser::{Parser, error};
@@ -35,6 +35,16 @@ impl Parser<'_> {
         self.expect("END")?;
         let query = ContinuousQuery { name, database, every_ns, for_ns, into: SelectInto { target, select } };
         check_resample(&query, resample).map(|()| query)
+    }
+
+    /// Reads what follows `SHOW CONTINUOUS`.
+    pub(super) fn show_continuous(&mut self) -> Result<Statement> {
+        self.expect("QUERIES")?;
+        if !matches!(&self.token, Token::Name(word) if word.eq_ignore_ascii_case("STATUS")) {
+            return Ok(Statement::ShowContinuousQueries);
+        }
+        self.advance();
+        Ok(Statement::ShowContinuousStatus)
     }
 
     /// `name ON database`.

@@ -52,7 +52,7 @@ impl Parser<'_> {
             return Ok(Statement::ShowDatabases);
         }
         if self.take("CONTINUOUS") {
-            return self.expect("QUERIES").map(|()| Statement::ShowContinuousQueries);
+            return self.show_continuous();
         }
         if self.take("RETENTION") {
             self.expect("POLICIES")?;

@@ -1,0 +1,95 @@
+//! When a continuous query is due, and which times a run computes. Both are as in InfluxDB, also around a clock change.
+
+use std::ops::Range;
+
+use change_tasks::Ticks;
+use model::invariant::Invariant as _;
+use model::{Code, Error, Result, Zone};
+
+use crate::plan::Checked;
+use crate::syntax::ast::{ContinuousQuery, Dimension, ExprKind, Literal};
+
+const SECOND_NS: i64 = 1_000_000_000;
+
+/// All durations are in nanoseconds, and all but the offset are positive.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    interval: i64,
+    offset: i64,
+    /// `RESAMPLE EVERY`.
+    every: i64,
+    /// `RESAMPLE FOR`.
+    span: i64,
+    zone: Zone,
+}
+
+impl Timing {
+    /// Fails if the text of the query shows that it can never run.
+    pub fn of(query: &ContinuousQuery) -> Result<Self> {
+        let select = &query.into.select;
+        Checked::new(&query.into.between(0, 1).select, 0, None)?;
+        let invalid = |text: &str, hint: &str| Error::text(Code::InvalidOperation, text).hint(hint);
+        let interval = select.interval_ns().ok_or_else(|| {
+            invalid(
+                "continuous queries must be aggregate queries",
+                "select an aggregate, and add GROUP BY time(..)",
+            )
+        })?;
+        let written_offset = select.dimensions.iter().find_map(|dimension| match dimension {
+            Dimension::Time { arguments, .. } => arguments.get(1),
+            _ => None,
+        });
+        let offset = match written_offset.map(|offset| &offset.kind) {
+            None => 0,
+            Some(ExprKind::Literal(Literal::Duration(offset))) => offset % interval,
+            Some(_) => {
+                return Err(invalid("invalid time dimension offset", "write a duration, as in time(1d, 6h)"));
+            }
+        };
+        let zone = match &select.zone {
+            Some(name) => Zone::parse(name).invariant("the parser has checked the zone")?,
+            None => Zone::UTC,
+        };
+        let every = query.every_ns.unwrap_or(interval);
+        Ok(Self { interval, offset, every, span: query.for_ns.unwrap_or(interval.max(every)), zone })
+    }
+
+    /// The times that a run at `now_ns` computes, if it has been due since `due_ns`. The range can be empty.
+    pub fn range(&self, due_ns: i64, now_ns: i64) -> Range<i64> {
+        let start = self.interval_start(due_ns.saturating_add(self.interval - self.span - 1));
+        start..self.interval_start(now_ns.saturating_add(self.interval - self.every.min(self.interval)))
+    }
+
+    /// The start of the interval that has `time_ns`.
+    pub fn interval_start(&self, time_ns: i64) -> i64 {
+        self.floor(time_ns, self.interval)
+    }
+
+    /// The last multiple of `length` on the zone's clock, shifted by the offset.
+    fn floor(&self, time_ns: i64, length: i64) -> i64 {
+        let time_ns = time_ns.saturating_sub(self.offset);
+        let start = time_ns.saturating_sub(time_ns.saturating_add(self.shift(time_ns)).rem_euclid(length));
+        start.saturating_add(self.change(time_ns, start, length)).saturating_add(self.offset)
+    }
+
+    /// By how much the zone's clock at `from_ns` is ahead of that at `to_ns`, if that is less than `length`.
+    fn change(&self, from_ns: i64, to_ns: i64, length: i64) -> i64 {
+        let change = self.shift(from_ns) - self.shift(to_ns);
+        if change.abs() < length { change } else { 0 }
+    }
+
+    fn shift(&self, time_ns: i64) -> i64 {
+        i64::from(self.zone.offset_at(time_ns.div_euclid(SECOND_NS))) * SECOND_NS
+    }
+}
+
+impl Ticks for Timing {
+    fn at(&self, time_ns: i64) -> i64 {
+        self.floor(time_ns, self.every)
+    }
+
+    fn after(&self, tick_ns: i64) -> i64 {
+        let next_ns = tick_ns.saturating_add(self.every);
+        next_ns.saturating_add(self.change(tick_ns.saturating_sub(1), next_ns.saturating_sub(1), self.every))
+    }
+}
