@@ -19,6 +19,8 @@ mod compare;
 mod composite;
 #[cfg(target_os = "linux")]
 mod console;
+#[cfg(target_os = "linux")]
+mod continuous_queries;
 mod crash;
 #[cfg(target_os = "linux")]
 mod customers;

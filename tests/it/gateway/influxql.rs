@@ -20,14 +20,14 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn select_into() {
-    run("test_into.py");
+fn names_and_types() {
+    run("test_names.py");
 }
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn names_and_types() {
-    run("test_names.py");
+fn select_into() {
+    run("test_into.py");
 }
 
 #[test]
@@ -38,8 +38,20 @@ fn deletes_and_drops() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn retention_policies() {
+    run("test_policies.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn parameters_statuses_and_limits() {
     run("test_http.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn continuous_queries() {
+    run("test_continuous.py");
 }
 
 #[test]
