@@ -56,6 +56,12 @@ fn continuous_queries() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn msgpack_conflicts_and_window_warnings() {
+    pytest_with_influxdb(&Server::start_with(&["--influxql-msgpack"]), "influxql/test_wire.py", &[]);
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn grafana() {
     run("test_grafana.py");
 }
