@@ -9,6 +9,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         "tidemark/peer/v1/peer.proto",
         "tidemark/executor/v1/executor.proto",
         "tidemark/backup/v1/backup.proto",
+        "tidemark/influx/v1/influx.proto",
     ];
     let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure()

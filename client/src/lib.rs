@@ -25,7 +25,7 @@
 //!
 //! <!-- For maintainers. Each module imports only those after it:
 //!
-//! 1. `consumer`, `prepare`, `writer`, `sql`, `backup`, `executor`: the calls, one module for each kind.
+//! 1. `consumer`, `prepare`, `writer`, `sql`, `backup`, `executor`, `influx`: the calls, one module for each kind.
 //! 2. `connection`: retries and failover.
 //! 3. `nodes`, `node`, `endpoint`, `channels`, `tls`, `pem`: logins and transport.
 //! 4. `options`, `settings`, `renewable`, `address`: configuration.
@@ -45,6 +45,7 @@ mod decode;
 mod endpoint;
 mod executor;
 mod failure;
+mod influx;
 mod node;
 mod nodes;
 mod options;

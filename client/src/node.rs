@@ -8,6 +8,7 @@ use model::{Code, Error, Result, SqlDialect};
 use parking_lot::Mutex;
 use proto::backup::backup_client::BackupClient;
 use proto::executor::executor_client::ExecutorClient;
+use proto::influx::influx_client::InfluxClient;
 use proto::v1;
 use proto::v1::session_client::SessionClient;
 use proto::v1::sql_client::SqlClient;
@@ -250,6 +251,10 @@ impl Session {
 
     pub(crate) fn executor(&self) -> ExecutorClient<Channel> {
         ExecutorClient::new(self.lease.channel()).max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn influx(&self) -> InfluxClient<Channel> {
+        InfluxClient::new(self.lease.channel())
     }
 
     pub(crate) fn subscription(&self) -> SubscriptionClient<Channel> {

@@ -45,6 +45,13 @@ pub mod backup {
     tonic::include_proto!("tidemark.backup.v1");
 }
 
+/// Generated from `proto/tidemark/influx/v1/influx.proto`.
+#[allow(missing_docs, clippy::all, clippy::pedantic, unreachable_pub)]
+#[allow(clippy::cast_possible_truncation, clippy::disallowed_methods)]
+pub mod influx {
+    tonic::include_proto!("tidemark.influx.v1");
+}
+
 /// Longest gRPC message that server and client accept, in bytes. A statement is at most 64 MiB, a columnar write or a
 /// message of one log record may be larger than a statement.
 pub const MESSAGE_BYTES_MAX: usize = 256 << 20;

@@ -1,0 +1,32 @@
+//! The call of `tidemark import URL`. Not part of the SDK's stable interface.
+
+use futures::future::BoxFuture;
+use model::Result;
+use proto::influx::{DefineRequest, DefineResponse};
+
+use crate::connection::Connection;
+use crate::failure::Repeat;
+
+impl Connection {
+    /// Creates a retention policy or a continuous query that InfluxDB has. `None` from a release that has neither.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn define_influx(&self, request: DefineRequest) -> BoxFuture<'_, Result<Option<DefineResponse>>> {
+        Box::pin(async move {
+            self.call(Repeat::Always, |session| {
+                let request = session.request(request.clone());
+                async move {
+                    match session.influx().define(request).await {
+                        Err(status)
+                            if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
+                        {
+                            Ok(None)
+                        }
+                        defined => Ok(Some(defined?.into_inner())),
+                    }
+                }
+            })
+            .await
+        })
+    }
+}
