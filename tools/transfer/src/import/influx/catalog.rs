@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use import::excerpt;
 use model::{Code, DatabaseOptions, Error, Precision, Result, Zone, parse_timestamp};
 use serde_json::Value as Json;
 
-use super::field::{Field, Kind, column_type};
+use super::field::{Field, Kind};
 use super::http::{Influx, unexpected};
 
 /// A query opens all series in all of its shards at once, which can exhaust InfluxDB's memory.
@@ -25,18 +26,19 @@ type Kinds = BTreeMap<String, BTreeMap<String, BTreeSet<Kind>>>;
 pub(super) struct Catalog {
     pub policies: Vec<Rc<Policy>>,
     pub parts: Vec<Part>,
-    /// What changes for the user.
-    pub notes: Vec<String>,
     /// The fields that no query can name.
     pub unreadable: Vec<Error>,
 }
 
+#[derive(Default)]
 pub(super) struct Policy {
     pub name: String,
-    /// The value of `_rp`; `None` for the default policy.
-    pub stored_name: Option<String>,
-    /// Rounded down; `None` if it keeps points for ever.
-    pub duration_hours: Option<u64>,
+    /// Its name in Tidemark.
+    pub stored_name: String,
+    pub is_default: bool,
+    /// 0 if it keeps points for ever.
+    pub duration_ns: i64,
+    pub shard_duration_ns: i64,
     /// Ascending times that no query should cross. Only an admin sees the shards, so there may be none.
     pub cuts_ns: Vec<i64>,
 }
@@ -69,18 +71,16 @@ impl Catalog {
             }
             by_policy.push((Rc::clone(policy), kinds));
         }
-        let mut catalog = Self { policies, parts: Vec::new(), notes: Vec::new(), unreadable: Vec::new() };
+        let mut catalog = Self { policies, parts: Vec::new(), unreadable: Vec::new() };
         for (policy, kinds) in by_policy {
-            catalog.notes.extend(policy_note(&policy).filter(|_| !kinds.is_empty()));
             catalog.add(&policy, kinds, &merged)?;
         }
-        catalog.notes.extend(type_notes(&merged));
         Ok(catalog)
     }
 
     /// The name that the target must have for its default policy.
     pub fn default_policy(&self) -> &str {
-        let default = self.policies.iter().find(|policy| policy.stored_name.is_none());
+        let default = self.policies.iter().find(|policy| policy.is_default);
         default.map_or(DatabaseOptions::AUTOGEN, |policy| policy.name.as_str())
     }
 
@@ -97,8 +97,8 @@ impl Catalog {
                     continue;
                 }
                 let all = merged.get(&measurement).and_then(|fields| fields.get(&name));
-                let data_type = column_type(all.ok_or_else(|| Error::internal("a field without a type"))?);
-                fields.push(Field::new(name, kinds, data_type));
+                let all = all.ok_or_else(|| Error::internal("a field without a type"))?;
+                fields.push(Field::new(name, kinds, all.clone()));
             }
             if !fields.is_empty() {
                 self.parts.push(Part { policy: Rc::clone(policy), measurement, fields });
@@ -144,21 +144,34 @@ async fn policies(source: &Influx) -> Result<Vec<Rc<Policy>>> {
     let default = default.and_then(|row| row.first()?.as_str()).unwrap_or(DatabaseOptions::AUTOGEN);
     let mut policies = Vec::new();
     for row in &listed {
-        let [Json::String(name), Json::String(duration), .., Json::Bool(_)] = row.as_slice() else {
-            return Err(unexpected("a retention policy", &source.address.shown));
+        let invalid = || unexpected("a retention policy", &source.address.shown);
+        let [Json::String(name), Json::String(duration), Json::String(shard), .., Json::Bool(_)] =
+            row.as_slice()
+        else {
+            return Err(invalid());
         };
         policies.push(Rc::new(Policy {
             name: name.clone(),
-            stored_name: (name != default).then(|| stored_name(name, default, &names)),
-            // It is `0s`, or at least an hour, as in `72h0m0s`.
-            duration_hours: duration.split_once('h').and_then(|(hours, _)| hours.parse().ok()),
+            stored_name: stored_name(name, default, &names),
+            is_default: name == default,
+            duration_ns: duration_ns(duration).ok_or_else(invalid)?,
+            shard_duration_ns: duration_ns(shard).ok_or_else(invalid)?,
             cuts_ns: cuts(&shards, database, name),
         }));
     }
     Ok(policies)
 }
 
-/// The `_rp` of a policy that is not the default one, among the policies `names`.
+/// Reads Go's notation of a duration that is 0 or at least a second, such as `72h0m0s`.
+fn duration_ns(text: &str) -> Option<i64> {
+    let (hours, rest) = text.split_once('h').unwrap_or(("0", text));
+    let (minutes, rest) = rest.split_once('m').unwrap_or(("0", rest));
+    let minutes = hours.parse::<u64>().ok()?.checked_mul(60)?.checked_add(minutes.parse().ok()?)?;
+    let seconds = Duration::try_from_secs_f64(rest.strip_suffix('s')?.parse().ok()?).ok()?;
+    i64::try_from(u128::from(minutes) * 60_000_000_000 + seconds.as_nanos()).ok()
+}
+
+/// The name in Tidemark of one of the policies `names`.
 fn stored_name(name: &str, default: &str, names: &[&str]) -> String {
     let mut stored = name.to_owned();
     while name == DEFAULT_ALIAS && default == DatabaseOptions::AUTOGEN && names.contains(&stored.as_str()) {
@@ -192,41 +205,6 @@ async fn kinds(source: &Influx, policy: &Policy) -> Result<Kinds> {
     Ok(kinds)
 }
 
-fn policy_note(policy: &Policy) -> Option<String> {
-    let name = excerpt(&policy.name);
-    let stored = policy.stored_name.as_ref()?;
-    Some(if *stored == policy.name {
-        format!("the retention policy {name} is stored in the tag _rp")
-    } else {
-        format!(
-            "the retention policy {name} is stored in the tag _rp as {stored}, because {name} means the default policy \
-             here: queries and writers must use the new name"
-        )
-    })
-}
-
-fn type_notes(kinds: &Kinds) -> Vec<String> {
-    let mut notes = Vec::new();
-    for (measurement, fields) in kinds {
-        for (name, kinds) in fields.iter().filter(|(_, kinds)| kinds.len() > 1) {
-            let hides_numbers = kinds.iter().any(|kind| kind.is_number()) && column_type(kinds).has_length();
-            let remedy = if hides_numbers {
-                "; for mean() and arithmetic, change it afterwards with ALTER STABLE .. MODIFY COLUMN .. DOUBLE"
-            } else {
-                ""
-            };
-            notes.push(format!(
-                "measurement={} field={} has the types {}: a new column for it is {}{remedy}",
-                excerpt(measurement),
-                excerpt(name),
-                Vec::from_iter(kinds.iter().map(|kind| kind.name())).join(", "),
-                column_type(kinds).name()
-            ));
-        }
-    }
-    notes
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -242,6 +220,16 @@ mod tests {
         assert_eq!(stored_name("autogen", "year", &names), "autogen");
         assert_eq!(stored_name("default", "year", &names), "default");
         assert_eq!(stored_name("default", "autogen", &names), "default_old_old");
+    }
+
+    #[test]
+    fn durations_are_read_as_go_prints_them() {
+        assert_eq!(duration_ns("0s"), Some(0));
+        assert_eq!(duration_ns("1h30m0.5s"), Some(5_400_500_000_000));
+        assert_eq!(duration_ns("2562047h47m16.854775807s"), Some(i64::MAX));
+        for text in ["", "1h", "-1h0m0s", "2562048h0m0s"] {
+            assert_eq!(duration_ns(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -4,9 +4,10 @@
 
 use import::excerpt;
 use model::{Code, Error, Result, Value, quote_name, quote_text};
+use tool_common::unix_time_ns;
 
 use super::catalog::{Catalog, Part};
-use super::copy::Job;
+use super::job::Job;
 use super::select::{Reader, Span};
 use super::state::{Copied, Counts, State};
 use super::table::{Key, Table, qualified};
@@ -148,9 +149,9 @@ impl Stored {
             return Ok(stored);
         };
         let (first, last) = (job.precision.ticks_from_ns(first_ns), job.precision.ticks_from_ns(last_ns));
-        let (name, policy) = (qualified(job.database, &part.measurement), part.policy.stored_name.as_deref());
+        let (name, policy) = (qualified(job.database, &part.measurement), job.tag_of(&part.policy));
         if policy.is_none()
-            && let Some(named) = condition(&table, Some(part.policy.name.as_str()), first, last)?
+            && let Some(named) = condition(&table, Some(part.policy.stored_name.as_str()), first, last)?
         {
             let rows = values(job.connection, &format!("SELECT COUNT(*) FROM {name} WHERE {named}")).await?;
             stored.named = rows.iter().flatten().next().map_or(Ok(0), count_of)?;
@@ -169,8 +170,8 @@ impl Stored {
         if copied.rounded > 0 {
             stored.loss_hint =
                 "points with rounded times overwrite each other: copy into a database with nanoseconds";
-        } else if first < table.first_tick("", 0) {
-            stored.loss_hint = "the oldest points have passed KEEP: raise it, and run the command again";
+        } else if first < table.first_tick("", 0).max(job.first_tick(&part.policy, unix_time_ns())) {
+            stored.loss_hint = "the oldest points have passed KEEP or the duration of their policy: raise it, and run the command again";
         }
         Ok(stored)
     }

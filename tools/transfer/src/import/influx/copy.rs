@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use client::Connection;
 use import::{Observer as _, Reporter as _, Summary, excerpt};
 use model::cold::ColdCollect as _;
 use model::{Code, Error, Precision, Result, Value, Zone, format_timestamp};
 
 use super::catalog::Part;
-use super::http::{Influx, TOO_LARGE};
+use super::http::TOO_LARGE;
+use super::job::Job;
 use super::select::{Point, Reader, Span};
 use super::sink::{Sink, is_about_data};
 use super::state::{Copied, Counts, State};
-use crate::import::report::Progress;
 
 const HOUR_NS: u64 = 3_600_000_000_000;
 /// Four shards of the default length.
@@ -20,18 +19,8 @@ const WINDOW_NS_MAX: u64 = 28 * 24 * HOUR_NS;
 /// Some seconds of work, which is what a resumed copy repeats.
 const WINDOW_VALUES: u64 = 4_000_000;
 const WINDOW_GROWTH_MAX: u64 = 8;
-
-/// What all steps of a copy share.
-pub(super) struct Job<'a> {
-    pub source: &'a Influx,
-    pub connection: &'a Connection,
-    pub database: &'a str,
-    pub precision: Precision,
-    /// Otherwise a time with more digits than `precision` makes its point invalid.
-    pub rounds_times: bool,
-    pub skips_errors: bool,
-    pub progress: &'a Progress,
-}
+const WRITTEN: Counts = Counts { written: 1, skipped: 0 };
+const SKIPPED: Counts = Counts { written: 0, skipped: 1 };
 
 impl Job<'_> {
     /// Copies what `state` lacks, and adds its rows to `summary`.
@@ -45,8 +34,7 @@ impl Job<'_> {
         }
         self.progress.loading(expected);
         for part in parts {
-            let (reader, sink) =
-                (Reader::new(self.source, part), Sink::new(self.connection, self.database, part));
+            let (reader, sink) = (Reader::new(self.source, part), Sink::new(self, part));
             PartCopy { job: self, part, reader, sink }.run(state, summary).await?;
             let rows = state.of(part).rows.written;
             if rows > 0 {
@@ -132,16 +120,15 @@ impl PartCopy<'_> {
                 Ok(()) if is_rounded && !self.job.rounds_times => Err(too_precise(self.job.precision)),
                 Ok(()) => self.sink.push(point),
             };
-            if let Err(error) = pushed {
-                let error = self.located(error, tags, point);
-                if !self.job.skips_errors || !is_about_data(&error) {
-                    return Err(error);
+            match pushed.map_err(|error| self.located(error, tags, point)) {
+                Ok(nulls) => tally.add(point, WRITTEN, &nulls)?,
+                Err(error) if self.job.skips_errors && is_about_data(&error) => {
+                    self.job.progress.skipped(&error);
+                    tally.add(point, SKIPPED, &[])?;
+                    continue;
                 }
-                self.job.progress.skipped(&error);
-                tally.add(point, Counts { written: 0, skipped: 1 })?;
-                continue;
+                Err(error) => return Err(error),
             }
-            tally.add(point, Counts { written: 1, skipped: 0 })?;
             let copied = &mut tally.copied;
             copied.first_ns = Some(copied.first_ns.map_or(point.time_ns, |first| first.min(point.time_ns)));
             copied.rounded += u64::from(is_rounded);
@@ -177,11 +164,14 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, point: &Point, one: Counts) -> Result<()> {
+    /// The fields at `nulls` have no value in the target.
+    fn add(&mut self, point: &Point, one: Counts, nulls: &[usize]) -> Result<()> {
         self.copied.rows.add(one);
         self.copied.last_ns = self.copied.last_ns.max(Some(point.time_ns));
         for (at, _) in &point.values {
-            self.fields.get_mut(*at).ok_or_else(|| Error::internal("a value without a field"))?.add(one);
+            let counts =
+                self.fields.get_mut(*at).ok_or_else(|| Error::internal("a value without a field"))?;
+            counts.add(if nulls.contains(at) { SKIPPED } else { one });
         }
         Ok(())
     }

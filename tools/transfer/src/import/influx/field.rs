@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{DataType, Value};
+use model::{DOUBLE_INTEGER_MAX, DataType, Value, number_in_text};
 use serde_json::Value as Json;
 
 /// A type of InfluxDB. Numbers come first.
@@ -65,17 +65,19 @@ pub(super) struct Field {
     pub name: String,
     /// The field is selected once as each of these. InfluxDB converts between numbers, and gives NULL for other types.
     pub selected: Vec<Kind>,
+    /// Its types in all policies, which share the column.
+    pub all_kinds: BTreeSet<Kind>,
     /// The type of a new column.
     pub data_type: DataType,
 }
 
 impl Field {
-    pub fn new(name: String, mut kinds: BTreeSet<Kind>, data_type: DataType) -> Self {
+    pub fn new(name: String, mut kinds: BTreeSet<Kind>, all_kinds: BTreeSet<Kind>) -> Self {
         // The float tells which of the other numbers is the stored one.
         if kinds.iter().filter(|kind| kind.is_number()).count() > 1 {
             kinds.insert(Kind::Float);
         }
-        Self { name, selected: kinds.into_iter().collect(), data_type }
+        Self { name, selected: kinds.into_iter().collect(), data_type: column_type(&all_kinds), all_kinds }
     }
 
     /// The types whose counts add up to the number of values.
@@ -105,7 +107,63 @@ impl Field {
     }
 }
 
-/// `value` for a column of this type. `None` if the column would change it.
+/// What some numbers ask of an integer column.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Numbers {
+    least: i128,
+    greatest: i128,
+    /// A float that has a fraction, or may be the rounding of another integer.
+    needs_double: bool,
+}
+
+impl Numbers {
+    #[expect(clippy::cast_possible_truncation, reason = "the float is whole and small")]
+    pub fn add(&mut self, value: &Value) {
+        let integer = match *value {
+            Value::Int(integer) => integer.into(),
+            Value::UInt(integer) => integer.into(),
+            Value::Double(float) if float.fract() == 0.0 && float.abs() < DOUBLE_INTEGER_MAX as f64 => {
+                float as i128
+            }
+            Value::Double(_) => {
+                self.needs_double = true;
+                return;
+            }
+            _ => return,
+        };
+        (self.least, self.greatest) = (self.least.min(integer), self.greatest.max(integer));
+    }
+
+    /// The type that live writes of these numbers would give `column`, if it is another one.
+    pub fn widened(self, column: DataType) -> Option<DataType> {
+        if !column.is_integer() {
+            return None;
+        }
+        if self.needs_double {
+            return Some(DataType::Double);
+        }
+        let holds =
+            |to| [self.least, self.greatest].into_iter().all(|end| convert_integer(end, to).is_some());
+        if holds(column) {
+            return None;
+        }
+        [DataType::UBigInt, DataType::BigInt]
+            .into_iter()
+            .find(|wider| column.converts_to(*wider) && holds(*wider))
+    }
+}
+
+/// Like [`convert`]. A number column also takes a boolean as 1 or 0, and a string as MODIFY COLUMN converts it, so that
+/// a field can be copied again after that statement.
+pub(super) fn convert_field(value: &Value, column: DataType) -> Option<Value> {
+    match value {
+        Value::Bool(flag) if column.is_numeric() => convert_integer(i128::from(*flag), column),
+        Value::Text(text) if column.is_numeric() => number_in_text(text, column),
+        _ => convert(value, column),
+    }
+}
+
+/// `value` for a column or tag of this type. `None` if that would change it.
 pub(super) fn convert(value: &Value, column: DataType) -> Option<Value> {
     match (value, column) {
         (_, DataType::Varchar(_) | DataType::NChar(_)) => {
@@ -157,7 +215,7 @@ mod tests {
     use super::*;
 
     fn read(kinds: &[Kind], cells: &str) -> Option<Value> {
-        let field = Field::new("v".to_owned(), kinds.iter().copied().collect(), DataType::Double);
+        let field = Field::new("v".to_owned(), kinds.iter().copied().collect(), BTreeSet::new());
         field.read(&mut serde_json::from_str::<Vec<Json>>(cells).unwrap().into_iter())
     }
 
@@ -182,8 +240,26 @@ mod tests {
         assert_eq!(read(&kinds, r#"[null,null,"s"]"#), Some(Value::Text("s".to_owned())));
         assert_eq!(read(&kinds, "[null,null,null]"), Some(Value::Null));
         assert_eq!(read(&kinds, "[null,null,true]"), None);
-        let field = Field::new("v".to_owned(), kinds.into(), DataType::Double);
+        let field = Field::new("v".to_owned(), kinds.into(), kinds.into());
         assert_eq!(Vec::from_iter(field.counted()), [Kind::Float, Kind::Text]);
+    }
+
+    #[test]
+    fn an_integer_column_widens_as_for_live_writes() {
+        for (values, column, expected) in [
+            (vec![Value::Double(2.0), Value::Int(-128)], DataType::TinyInt, None),
+            (vec![Value::Int(128)], DataType::TinyInt, Some(DataType::BigInt)),
+            (vec![Value::Int(256)], DataType::UTinyInt, Some(DataType::UBigInt)),
+            (vec![Value::Int(256), Value::Int(-1)], DataType::UTinyInt, Some(DataType::BigInt)),
+            (vec![Value::Int(-1)], DataType::UBigInt, None),
+            (vec![Value::Int(1), Value::Double(1.5)], DataType::BigInt, Some(DataType::Double)),
+            (vec![Value::Double(1e300)], DataType::BigInt, Some(DataType::Double)),
+            (vec![Value::Double(0.1)], DataType::Float, None),
+        ] {
+            let mut numbers = Numbers::default();
+            values.iter().for_each(|value| numbers.add(value));
+            assert_eq!(numbers.widened(column), expected, "{values:?} {column}");
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ impl Span {
     }
 }
 
-/// A span in pieces that are small enough for a query.
+/// A span in pieces that are small enough for a query, the latest first.
 struct Pieces(Vec<Span>);
 
 impl Pieces {
@@ -103,6 +103,17 @@ impl<'a> Reader<'a> {
                 }
                 Ok(None) => {}
                 Err(error) => pieces.halve(piece, error)?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// The time of the last value of `field` that can be read as `kind`.
+    pub async fn last_time(&self, field: &Field, kind: Kind) -> Result<Option<i64>> {
+        for piece in Pieces::new(Span::ALL, &self.part.policy.cuts_ns).0 {
+            let query = format!("{} ORDER BY time DESC LIMIT 1", self.select(&[column(field, kind)], piece));
+            if let Some(row) = self.first_row(&query).await? {
+                return row.first().and_then(Json::as_i64).map(Some).ok_or_else(|| self.unexpected("a time"));
             }
         }
         Ok(None)

@@ -1,17 +1,20 @@
 //! Checks the points of one part, and writes them in batches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use client::Connection;
 use import::{Child, excerpt};
 use ingest::points::series_table_name;
 use model::limits::{check_row_bytes, check_table_name, check_tag_bytes, value_bytes};
-use model::{Code, ColumnDef, DataType, Error, ErrorKind, Precision, Result, Value, Zone, format_timestamp};
+use model::{
+    Code, ColumnDef, DataType, Error, ErrorKind, Precision, Result, Value, Zone, format_timestamp, quote_name,
+};
+use tool_common::unix_time_ns;
 
 use super::catalog::Part;
-use super::field::{Field, convert, spelling};
+use super::field::{Field, Numbers, convert, convert_field, spelling};
+use super::job::Job;
 use super::select::Point;
-use super::table::{Key, Need, Table, statements};
+use super::table::{Key, Need, Table, qualified, statements};
 
 const PENDING_BYTES_MAX: usize = 16 << 20;
 const UNACKNOWLEDGED_BYTES_MAX: usize = 32 << 20;
@@ -26,10 +29,11 @@ const CHANGE_ATTEMPTS: usize = 3;
 type Row = (usize, Vec<Value>);
 
 pub(super) struct Sink<'a> {
-    connection: &'a Connection,
-    database: &'a str,
+    job: &'a Job<'a>,
     part: &'a Part,
     table: Option<Table>,
+    /// The statements to widen a column that have been tried.
+    widenings: BTreeSet<String>,
     /// The current series is the last one.
     children: Vec<Child>,
     /// The first tick that the current series accepts.
@@ -40,9 +44,9 @@ pub(super) struct Sink<'a> {
 }
 
 impl<'a> Sink<'a> {
-    pub fn new(connection: &'a Connection, database: &'a str, part: &'a Part) -> Self {
-        let (children, rows) = (Vec::new(), BTreeMap::new());
-        Self { connection, database, part, table: None, children, first_tick: 0, rows, pending_bytes: 0 }
+    pub fn new(job: &'a Job<'a>, part: &'a Part) -> Self {
+        let (widenings, children, rows) = (BTreeSet::new(), Vec::new(), BTreeMap::new());
+        Self { job, part, table: None, widenings, children, first_tick: 0, rows, pending_bytes: 0 }
     }
 
     /// Prepares for `points` of the series with `tags`. The inner error is why none of them can be stored.
@@ -57,7 +61,7 @@ impl<'a> Sink<'a> {
         let part = self.part;
         let given = tags.iter().filter(|(_, value)| !value.is_empty());
         let mut tags = Vec::from_iter(given.map(|(name, value)| (Key::Tag(name), value.as_str())));
-        tags.extend(part.policy.stored_name.as_deref().map(|policy| (Key::Policy, policy)));
+        tags.extend(self.job.tag_of(&part.policy).map(|policy| (Key::Policy, policy)));
         let needs = needs(&part.fields, &tags, points);
         if !self.meets(&needs) {
             self.flush().await?;
@@ -66,20 +70,23 @@ impl<'a> Sink<'a> {
                 made => made?,
             }
         }
+        self.widen_numbers(&needs).await?;
         let table = self.table()?;
         let child = match child(table, &part.measurement, &tags) {
             Ok(child) => child,
             Err(error) => return Ok(Err(error)),
         };
-        self.first_tick = table.first_tick(&child.name, KEEP_MARGIN_NS);
+        let of_policy = self.job.first_tick(&part.policy, unix_time_ns() + KEEP_MARGIN_NS);
+        self.first_tick = table.first_tick(&child.name, KEEP_MARGIN_NS).max(of_policy);
         self.pending_bytes += child.name.len() + size_of_val(child.tags.as_slice());
         self.pending_bytes += tags.iter().map(|(_, value)| value.len()).sum::<usize>();
         self.children.push(child);
         Ok(Ok(()))
     }
 
-    /// Queues a point of the current series. An error is about that point.
-    pub fn push(&mut self, point: &Point) -> Result<()> {
+    /// Queues a point of the current series, and returns the positions of its fields that are stored as NULL. An error is
+    /// about that point.
+    pub fn push(&mut self, point: &Point) -> Result<Vec<usize>> {
         let table = self.table()?;
         let target = table.writer.target();
         let tick = target.precision().ticks_from_ns(point.time_ns);
@@ -87,11 +94,14 @@ impl<'a> Sink<'a> {
             return Err(outside_keep(self.first_tick, target.precision()));
         }
         let (mut layout, mut row, mut bytes) = (vec![0], vec![Value::Timestamp(tick)], size_of::<i64>());
+        let mut nulls = Vec::new();
         for (at, value) in &point.values {
             let field =
                 self.part.fields.get(*at).ok_or_else(|| Error::internal("a value without a field"))?;
             let (position, column) = found(table, Key::Field(&field.name))?;
-            let value = convert(value, column.data_type).ok_or_else(|| misfit("field", column, value))?;
+            let value =
+                convert_field(value, column.data_type).ok_or_else(|| self.field_misfit(column, value))?;
+            nulls.extend(value.is_null().then_some(*at));
             bytes += value_bytes(column.data_type, &value);
             layout.push(position);
             row.push(value);
@@ -101,6 +111,41 @@ impl<'a> Sink<'a> {
             self.children.len().checked_sub(1).ok_or_else(|| Error::internal("a point without a series"))?;
         self.pending_bytes += bytes + size_of_val(row.as_slice()) + size_of::<Row>();
         self.rows.entry(layout).or_default().push((child, row));
+        Ok(nulls)
+    }
+
+    fn field_misfit(&self, column: &ColumnDef, value: &Value) -> Error {
+        let error = misfit("field", column, value);
+        let is_float = column.data_type == DataType::Float && convert(value, DataType::Double).is_some();
+        let to = if is_float { DataType::Double } else { DataType::Varchar(32) };
+        if column.data_type.always_converts_to(to) && column.modified(to).is_ok() {
+            return error.hint(format!("run {}, or pass --on-error skip", self.modification(column, to)));
+        }
+        error
+    }
+
+    fn modification(&self, column: &ColumnDef, to: DataType) -> String {
+        let table = qualified(self.job.database, &self.part.measurement);
+        format!("ALTER STABLE {table} MODIFY COLUMN {} {to}", quote_name(&column.name))
+    }
+
+    /// If the server refuses, only the points that need the wider type are invalid.
+    async fn widen_numbers(&mut self, needs: &[Need<'_>]) -> Result<()> {
+        for need in needs {
+            let (_, column) = found(self.table()?, need.key)?;
+            let Some(wider) = need.numbers.widened(column.data_type) else { continue };
+            let sql = self.modification(column, wider);
+            if !self.widenings.insert(sql.clone()) {
+                continue;
+            }
+            self.flush().await?;
+            self.job.progress.line(&match self.job.connection.sql(&sql).await {
+                Ok(_) => format!("widened a column: {sql}"),
+                Err(error) if error.may_retry() => return Err(error),
+                Err(error) => format!("cannot widen a column with {sql}: {}", error.message()),
+            });
+            self.table = Table::open(self.job.connection, self.job.database, &self.part.measurement).await?;
+        }
         Ok(())
     }
 
@@ -143,10 +188,11 @@ impl<'a> Sink<'a> {
             key: Key::Field(&field.name),
             data_type: field.data_type,
             bytes: NUMBER_BYTES_MAX,
+            numbers: Numbers::default(),
         });
         let all = Vec::from_iter(tags.chain(fields));
-        for sql in statements(self.database, &self.part.measurement, None, &all)? {
-            self.connection.sql(&sql).await?;
+        for sql in statements(self.job.database, &self.part.measurement, None, &all)? {
+            self.job.connection.sql(&sql).await?;
         }
         Ok(())
     }
@@ -159,7 +205,7 @@ impl<'a> Sink<'a> {
             let _ = self.create_with_all_fields(needs).await;
         }
         loop {
-            self.table = Table::open(self.connection, self.database, &part.measurement).await?;
+            self.table = Table::open(self.job.connection, self.job.database, &part.measurement).await?;
             if self.meets(needs) {
                 return Ok(());
             }
@@ -170,8 +216,8 @@ impl<'a> Sink<'a> {
             }
             attempts += 1;
             let stored = self.table.as_ref().map(|table| &table.columns);
-            for sql in statements(self.database, &part.measurement, stored, needs)? {
-                if let Err(error) = self.connection.sql(&sql).await {
+            for sql in statements(self.job.database, &part.measurement, stored, needs)? {
+                if let Err(error) = self.job.connection.sql(&sql).await {
                     failure = Some(error);
                     break;
                 }
@@ -187,19 +233,18 @@ pub(super) fn is_about_data(error: &Error) -> bool {
 
 /// Tags come first, so that they keep a name which a field has too, as in live writes.
 fn needs<'a>(fields: &'a [Field], tags: &[(Key<'a>, &str)], points: &[Point]) -> Vec<Need<'a>> {
-    let mut longest: Vec<Option<usize>> = vec![None; fields.len()];
+    let need = |key, data_type, bytes| Need { key, data_type, bytes, numbers: Numbers::default() };
+    let mut of_fields: Vec<Option<Need<'a>>> = vec![None; fields.len()];
     for (at, value) in points.iter().flat_map(|point| &point.values) {
-        let bytes = if let Value::Text(text) = value { text.len() } else { NUMBER_BYTES_MAX };
-        if let Some(longest) = longest.get_mut(*at) {
-            *longest = (*longest).max(Some(bytes));
+        if let Some((known, field)) = of_fields.get_mut(*at).zip(fields.get(*at)) {
+            let known = known.get_or_insert_with(|| need(Key::Field(&field.name), field.data_type, 0));
+            known.bytes =
+                known.bytes.max(if let Value::Text(text) = value { text.len() } else { NUMBER_BYTES_MAX });
+            known.numbers.add(value);
         }
     }
-    let tags =
-        tags.iter().map(|(key, value)| Need { key: *key, data_type: DataType::NChar(1), bytes: value.len() });
-    let fields = fields.iter().zip(longest).filter_map(|(field, bytes)| {
-        Some(Need { key: Key::Field(&field.name), data_type: field.data_type, bytes: bytes? })
-    });
-    tags.chain(fields).collect()
+    let tags = tags.iter().map(|(key, value)| need(*key, DataType::NChar(1), value.len()));
+    tags.chain(of_fields.into_iter().flatten()).collect()
 }
 
 fn found<'a>(table: &'a Table, key: Key<'_>) -> Result<(usize, &'a ColumnDef)> {
@@ -242,12 +287,12 @@ fn misfit(noun: &str, column: &ColumnDef, value: &Value) -> Error {
     error.hint(if column.data_type.has_length() {
         "the text exceeds the maximum length; --on-error skip leaves such points out"
     } else {
-        "give it a type that holds the value, such as VARCHAR, or pass --on-error skip"
+        "choose another --into, or pass --on-error skip"
     })
 }
 
 fn outside_keep(first_tick: i64, precision: Precision) -> Error {
     let first = format_timestamp(first_tick, precision, Zone::UTC);
     Error::with(Code::TimestampOutOfRange, format!("the copy accepts times from {first}"))
-        .hint("raise KEEP, or pass --on-error skip")
+        .hint("raise KEEP or the duration of the retention policy, or pass --on-error skip")
 }

@@ -163,8 +163,7 @@ mod tests {
     use super::*;
 
     fn part() -> Part {
-        let policy =
-            Policy { name: "p".to_owned(), stored_name: None, duration_hours: None, cuts_ns: Vec::new() };
+        let policy = Policy { name: "p".to_owned(), ..Policy::default() };
         Part { policy: Rc::new(policy), measurement: "m\n".to_owned(), fields: Vec::new() }
     }
 

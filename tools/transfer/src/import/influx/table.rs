@@ -14,6 +14,8 @@ use model::{
 };
 use tool_common::unix_time_ns;
 
+use super::field::Numbers;
+
 /// What a column or tag holds, by its name in InfluxDB.
 #[derive(Clone, Copy)]
 pub(super) enum Key<'a> {
@@ -36,6 +38,7 @@ pub(super) struct Need<'a> {
     pub data_type: DataType,
     /// The longest value as text.
     pub bytes: usize,
+    pub numbers: Numbers,
 }
 
 /// A super table that is open for writing.
@@ -190,7 +193,7 @@ mod tests {
     use super::*;
 
     fn text(key: Key<'_>, bytes: usize) -> Need<'_> {
-        Need { key, data_type: DataType::NChar(1), bytes }
+        Need { key, data_type: DataType::NChar(1), bytes, numbers: Numbers::default() }
     }
 
     fn unquoted(stored: Option<&Columns>, needs: &[Need<'_>]) -> Vec<String> {
