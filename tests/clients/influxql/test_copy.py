@@ -2,8 +2,11 @@
 
 import contextlib
 import itertools
+import re
 import subprocess
 import threading
+import time
+from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -13,8 +16,11 @@ from influxql.endpoint import ROOT, Answer, Endpoint
 from influxql.influxd import influxd, program
 from influxql.pair import Pair
 from processes import BINARY
+from reserved_port import address as address_of
+from reserved_port import reserved_port
 
-DAY = 86_400 * 10**9
+HOUR = 3_600 * 10**9
+DAY = 24 * HOUR
 START = 1_767_225_600 * 10**9
 _databases = itertools.count()
 
@@ -41,9 +47,9 @@ def target(http, source):
 def copy(grpc, source, tmp_path):
     """Runs the command, and returns its report."""
 
-    def run(*flags, address=source.address, database=source.database, status=0):
-        url = f"http://user:secret@{address}/{database}"
-        command = [BINARY, "import", url, "--into", database, "-h", grpc, *flags]
+    def run(*flags, address=source.address, database=source.database, into=None, login="user:secret", status=0):
+        url = f"http://{login}@{address}/{database}"
+        command = [BINARY, "import", url, "--into", into or database, "-h", grpc, *flags]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stderr
         assert "secret" not in done.stderr + "".join(path.read_text() for path in tmp_path.iterdir())
@@ -64,6 +70,29 @@ def series(endpoint, measurement):
         for own in found
         for row in own["values"]
     )
+
+
+def durations(endpoint):
+    return {row[0]: row[1] for row in endpoint.query("SHOW RETENTION POLICIES").rows}
+
+
+def continuous_queries(endpoint):
+    """The statements by name."""
+    listed = endpoint.query("SHOW CONTINUOUS QUERIES", chunked="true").series
+    return {row[0]: row[1] for own in listed if own["name"] == endpoint.database for row in own.get("values", [])}
+
+
+def printed(report, keyword):
+    """The InfluxQL statements that the report leaves to the user."""
+    return re.findall(f"^  ({keyword} .*);$", report, re.MULTILINE)
+
+
+def fill_month(source):
+    """Gives the default policy 30 days, and a point that is older, as InfluxDB keeps it until its shard has expired."""
+    name, now = source.database, time.time_ns()
+    source.execute(f"CREATE RETENTION POLICY month ON {name} DURATION INF REPLICATION 1 SHARD DURATION 1d DEFAULT")
+    source.write([f"m v=1 {now - 30 * DAY - HOUR}", f"m v=2 {now - HOUR}"])
+    source.execute(f"ALTER RETENTION POLICY month ON {name} DURATION 30d")
 
 
 @contextlib.contextmanager
@@ -90,7 +119,7 @@ def cutting_proxy(address, cut):
 
 def test_points_arrive_unchanged(source, target, copy, sql):
     times = [-DAY, 0, 1, START + 1, 2**63 - 2]
-    source.write(f"m,h=a f=1,i={2**63 - 1 - at}i,tiny=2.2250738585072011e-308 {time}" for at, time in enumerate(times))
+    source.write(f"m,h=a f=1,i={2**63 - 1 - at}i,tiny=2.2250738585072011e-308 {ns}" for at, ns in enumerate(times))
     source.write([f"m,h=b\\ \\,\\=,g=x b=true {START}", f'm s="q\\" \\\\ ,\n",e="" {START}'])
     source.write([f"m,h=a f=2 {START + 1}"], rp="year")
     source.write([f'o\\ \\,x,a\\"=t\tu v\\ w=1 {START}', f"both,k=t k=5i {START}"])
@@ -161,9 +190,238 @@ def test_a_table_is_created_with_all_fields(source, copy, sql):
 
 def test_numbers_among_missing_markers_can_be_computed_with(source, target, copy, sql):
     source.write(f"m v={value} {START + at * 14 * DAY}" for at, value in enumerate(["1.5", '"unknown"', "2"]))
-    assert "MODIFY COLUMN" in copy()
-    sql(f"ALTER STABLE {source.database}.m MODIFY COLUMN v DOUBLE")
-    assert target.query("SELECT mean(v) FROM m").rows == source.query("SELECT mean(v) FROM m").rows
+    sql(re.search("ALTER STABLE .* DOUBLE", copy())[0])
+    Pair(target, source).query("SELECT mean(v) FROM m")
+    # The copy after the writers have moved meets the changed column.
+    assert copy().endswith("mismatches=0\nrows=3 written=3 skipped=0\n")
+    Pair(target, source).query("SELECT mean(v) FROM m")
+
+
+def test_a_field_that_was_boolean_is_a_number_if_it_is_one_now(source, target, copy, sql):
+    source.write([f"m now_number=true,now_boolean=1 {START}", f"m now_number=0.5,now_boolean=false {START + 14 * DAY}"])
+    report = copy()
+    assert "field=now_number is float and boolean in InfluxDB, and DOUBLE here; true is 1" in report
+    assert "field=now_boolean is float and boolean in InfluxDB, and VARCHAR here" in report and "ALTER" not in report
+    Pair(target, source).query(f"SELECT last(now_number), max(now_number) FROM m WHERE time > {START + 13 * DAY}")
+    target.write([f"m now_number=2,now_boolean=true {START + 15 * DAY}"])
+    rows = sql(f"SELECT now_number, now_boolean FROM {source.database}.m ORDER BY _ts")
+    assert rows == [[1, "1.0"], [0.5, "false"], [2, "true"]]
+
+
+def test_integers_that_share_a_column_with_their_means_can_be_cast(source, target, copy):
+    source.write([f"m flags=16i {START}", f"m flags=1i {START + 1}"])
+    source.write([f"m flags=8.5 {START}"], rp="year")
+    cast = re.search(r"such as &, write (\S+)", copy())[1]
+    assert Pair(target, source).query(f"SELECT count(flags) FROM m WHERE {cast} & 16 = 16").rows[0][1] == 1
+
+
+def test_a_name_of_a_field_and_a_tag_is_explained(source, target, copy, sql):
+    source.write([f'm v=1,room="b" {START}', f"m,room=a v=2 {START + 30 * DAY}"])
+    note = re.search(r"the tag is (\S+) in InfluxQL and (\S+) in SQL, and the field is (\S+) in SQL", copy())
+    assert Pair(target, source).query(f"SELECT v FROM m WHERE {note[1]} = 'a'").rows[0][1] == 2
+    assert sql(f"SELECT {note[2]}, {note[3]} FROM {source.database}.m ORDER BY _ts") == [[None, "b"], ["a", None]]
+
+
+def test_old_points_widen_the_columns_of_writers_that_moved_first(source, target, copy, sql):
+    source.write([f"m v=1.5,whole=2 {START}"])
+    target.create()
+    target.write([f"m v=3i,whole=4i {START + DAY}"])
+    assert copy().count("widened a column") == 1
+    assert sql(f"SELECT v, whole FROM {source.database}.m ORDER BY _ts") == [[1.5, 2], [3, 4]]
+    assert [row[1] for row in sql(f"DESCRIBE {source.database}.m")][1:3] == ["DOUBLE", "BIGINT"]
+
+
+@pytest.mark.parametrize(
+    ("column", "stored", "old", "expected"),
+    [("BIGINT", 2**60, "1.5", "1.5"), ("FLOAT", 1, "0.1", 0.1), ("BOOL", "true", "2i", "2"), ("INT", 1, '"on"', "on")],
+)
+def test_a_column_that_cannot_widen_costs_only_its_points(source, copy, sql, column, stored, old, expected):
+    name = source.database
+    sql(f"CREATE DATABASE {name} PRECISION 'ns' KEEP 36500")
+    sql(f"CREATE STABLE {name}.m (_ts TIMESTAMP, v {column}, other DOUBLE) TAGS (h NCHAR(8))")
+    sql(f"INSERT INTO {name}.live USING {name}.m TAGS ('live') VALUES ({START + DAY}, {stored}, NULL)")
+    source.write([f"m,h=a v={old} {START}", f"m,h=a other=1 {START + 1}"])
+    assert copy("--on-error", "skip").endswith("rows=2 written=1 skipped=1\n")
+    sql(re.search("run (ALTER STABLE .*), or", copy(status=1))[1])
+    copy()
+    assert sql(f"SELECT v FROM {name}.m WHERE _ts = {START}") == [[expected]]
+
+
+def test_policies_come_along_also_without_points(source, target, copy):
+    name = source.database
+    statements = [
+        f"CREATE RETENTION POLICY month ON {name} DURATION 30d REPLICATION 1 DEFAULT",
+        f"CREATE RETENTION POLICY short ON {name} DURATION 90m REPLICATION 1",
+        f'CREATE RETENTION POLICY "no points" ON {name} DURATION 8w REPLICATION 1 SHARD DURATION 2d',
+        f"CREATE DATABASE {name} WITH DURATION 30d NAME month",
+    ]
+    for statement in statements:
+        source.execute(statement)
+    source.write([f"m v=1 {time.time_ns() - DAY}"])
+    source.write(["m v=2"], rp="short")
+    source.write([f"m v=3 {START}"], rp="year")
+    for _ in range(2):
+        assert printed(copy(), "ALTER") == []
+        # Chunks avoid `max-row-limit`.
+        expected = source.query("SHOW RETENTION POLICIES", chunked="true").rows
+        assert sorted(target.query("SHOW RETENTION POLICIES").rows) == sorted(expected)
+        for statement in statements:
+            target.execute(statement)
+    assert Pair(target, source).query('SELECT v FROM "no points".m').series == []
+    assert target.post("/write", f"m v=4 {time.time_ns() - 31 * DAY}").status == 400
+
+
+@pytest.mark.parametrize("moved_first", ["", "CREATE DATABASE", "CREATE RETENTION POLICY"])
+def test_points_that_are_older_than_their_policy_are_copied(source, target, copy, moved_first):
+    name = source.database
+    fill_month(source)
+    start_up = {
+        "CREATE DATABASE": f"CREATE DATABASE {name} WITH DURATION 30d NAME month",
+        "CREATE RETENTION POLICY": f"CREATE DATABASE {name}; "
+        f"CREATE RETENTION POLICY month ON {name} DURATION 30d REPLICATION 1 DEFAULT",
+    }
+    if moved_first:
+        assert not target.query(start_up[moved_first]).error
+        target.write(["live v=1"])
+    # The second copy follows the printed statement.
+    for _ in range(2):
+        statements = printed(copy(), "ALTER")
+        assert f"ALTER RETENTION POLICY month ON {name} DURATION 30d" in statements
+        for statement in start_up.values():
+            assert not target.query(statement).error
+        assert series(target, "m") == series(source, "m") and durations(target)["month"] == "0s"
+        for statement in statements:
+            target.execute(statement)
+        assert durations(target) == {"month": "720h0m0s", "autogen": "0s", "year": "0s"}
+
+
+def test_a_policy_keeps_its_duration_if_old_points_are_skipped(source, target, copy):
+    fill_month(source)
+    target.execute(f"CREATE DATABASE {source.database} WITH NAME month")
+    target.execute(f"ALTER RETENTION POLICY month ON {source.database} DURATION 30d")
+    assert copy("--on-error", "skip").endswith("mismatches=0\nrows=2 written=1 skipped=1\n")
+    assert durations(target)["month"] == "720h0m0s"
+
+
+def test_durations_of_a_target_are_not_shortened_and_its_own_stay(source, target, copy):
+    name = source.database
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    source.execute(f"ALTER RETENTION POLICY year ON {name} DURATION 52w")
+    source.write([f"m v=1 {time.time_ns() - 10 * DAY}"], rp="year")
+    target.create()
+    target.execute(f"CREATE RETENTION POLICY year ON {name} DURATION 7d REPLICATION 1")
+    target.write([f"live v=1 {START}"])
+    assert "the duration of the retention policy" in copy(status=1)
+    statements = printed(copy("--on-error", "skip"), "ALTER")
+    assert durations(target) == {"autogen": "0s", "year": "168h0m0s"}
+    for statement in statements:
+        target.execute(statement)
+    assert durations(target) == durations(source)
+    assert copy().endswith("rows=1 written=1 skipped=0\n")
+
+
+def test_a_default_policy_that_changed_between_copies_is_switched(source, target, copy):
+    source.write([f"m v=1 {START}"])
+    source.write([f"m v=2 {START}"], rp="year")
+    copy()
+    source.execute(f"ALTER RETENTION POLICY year ON {source.database} DEFAULT")
+    target.execute(re.search("run (ALTER RETENTION .*) in InfluxQL", copy(status=1))[1])
+    copy()
+    for measurement in ["m", "year.m", "autogen.m"]:
+        assert series(target, measurement) == series(source, measurement)
+
+
+@pytest.mark.parametrize("suffix", ["", "_renamed"])
+def test_continuous_queries_come_along_and_their_gap_is_filled(source, http, copy, suffix):
+    name, target = source.database, Endpoint(http, source.database + suffix)
+    hour = time.time_ns() // HOUR * HOUR
+    source.write(f"m,h={host} v={at} {hour - at * HOUR // 4}" for at in range(1, 20) for host in "ab")
+    # InfluxDB stores an earlier rollup, whose points are gone.
+    source.write([f"m,h=a v=100 {hour - 2 * DAY}"], rp="year")
+    select = "SELECT sum(v) AS v INTO year.:MEASUREMENT FROM /^m/ {} GROUP BY time(1h, 30m), *"
+    create = "CREATE CONTINUOUS QUERY hourly ON {} RESAMPLE FOR 3h BEGIN " + select.format("") + " END"
+    source.execute(create.format(name))
+    for _ in range(2):
+        report = copy(into=target.database)
+        assert continuous_queries(target) == {"hourly": continuous_queries(source)["hourly"].replace(name, name + suffix)}
+        target.execute(create.format(target.database))
+    [fill] = printed(report, "SELECT")
+    assert target.query(fill).rows[0][1] >= 4
+    source.query(select.format(f"WHERE time >= {hour - 6 * HOUR - HOUR // 2}"))
+    filled, expected = series(target, "year.m"), series(source, "year.m")
+    assert len(filled) >= 5 and all(point in expected for point in filled)
+
+
+def test_a_gap_is_not_filled_from_points_that_have_expired(source, target, copy):
+    name = source.database
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    select = "SELECT sum(v) INTO year.m FROM m GROUP BY time(1h)"
+    source.execute(f"CREATE CONTINUOUS QUERY hourly ON {name} RESAMPLE FOR 7d BEGIN {select} END")
+    oldest = time.time_ns() - 2 * DAY
+    [fill] = printed(copy(), "SELECT")
+    start = datetime.fromisoformat(re.search("time >= '(.*?)'", fill)[1]).timestamp() * 10**9
+    assert oldest <= start <= time.time_ns() - 2 * DAY + HOUR and not target.query(fill).error
+
+
+def test_a_continuous_query_is_created_only_after_all_points(source, target, copy):
+    source.write(f"m v=1 {START + day * DAY}" for day in range(60))
+    select = "SELECT sum(v) INTO year.m FROM m GROUP BY time(1d)"
+    source.execute(f"CREATE CONTINUOUS QUERY daily ON {source.database} BEGIN {select} END")
+    with cutting_proxy(source.address, 3) as proxy:
+        copy(address=proxy, status=1)
+        assert continuous_queries(target) == {}
+        assert "resuming" in copy(address=proxy)
+    assert continuous_queries(target) == continuous_queries(source)
+
+
+def test_a_continuous_query_follows_a_renamed_policy(source, target, copy):
+    name = source.database
+    source.execute(f'CREATE RETENTION POLICY "default" ON {name} DURATION INF REPLICATION 1')
+    select = 'SELECT max(v) INTO year.m FROM (SELECT v FROM "default".m) GROUP BY time(1d)'
+    source.execute(f"CREATE CONTINUOUS QUERY daily ON {name} BEGIN {select} END")
+    assert "is stored as default_old" in copy()
+    assert f"FROM {name}.default_old.m" in continuous_queries(target)["daily"]
+
+
+def test_what_is_left_behind_is_named(tmp_path_factory, source, target, copy):
+    name = source.database
+    with influxd(tmp_path_factory.mktemp("guarded"), "auth-enabled = true") as address, reserved_port() as receiver:
+        admin = Endpoint(address, name, ("boss", "secret"))
+        admin.execute("CREATE USER boss WITH PASSWORD 'secret' WITH ALL PRIVILEGES")
+        admin.create()
+        admin.write([f"m v=1 {START}"])
+        query = "CREATE CONTINUOUS QUERY {} ON {} BEGIN SELECT {} INTO {} FROM {} GROUP BY time(1d) END"
+        for statement in [
+            f"CREATE DATABASE {name}_other",
+            "CREATE USER reader WITH PASSWORD 'secret'",
+            f"GRANT READ ON {name} TO reader",
+            f"CREATE SUBSCRIPTION feed ON {name}.autogen DESTINATIONS ALL 'http://a:secret@{address_of(receiver)}'",
+            query.format("forecast", name, "holt_winters(mean(v), 2, 0)", "f", "m"),
+            query.format("outward", name, "mean(v)", f"{name}_other..m", "m"),
+            query.format("inward", f"{name}_other", "mean(v)", "n", f"{name}..m"),
+            query.format("unrelated", f"{name}_other", "mean(v)", "o", "m"),
+            query.format("daily", name, "mean(v)", "d", "m"),
+        ]:
+            admin.execute(statement)
+        report = copy(address=address, login="boss:secret")
+        left = "\n".join(re.findall("^left behind: .*", report, re.MULTILINE))
+        for words in ["forecast", "holt_winters", "outward", "inward", "subscriptions feed", "users boss, reader"]:
+            assert words in left
+        assert "unrelated" not in report and list(continuous_queries(target)) == ["daily"]
+
+        copy(address=address, login="boss:secret", database=f"{name}_other")
+        assert "left behind: any users" in copy(address=address, login="reader:secret")
+        assert sorted(continuous_queries(target)) == ["daily", "outward"]
+
+
+def test_a_user_who_does_not_own_the_target_still_copies_the_points(source, target, copy, sql):
+    name = source.database
+    source.write([f"m v=1 {START}"], rp="year")
+    target.create()
+    sql(f"CREATE USER {name} PASS 'Another-word-2'")
+    sql(f"GRANT ALL ON {name}.* TO {name}")
+    assert "left behind: the retention policy year" in copy("-u", name, "-pAnother-word-2")
+    assert series(target, "year.m") == series(source, "year.m")
 
 
 def test_a_cut_copy_resumes_and_finds_a_late_point(source, target, copy, tmp_path):

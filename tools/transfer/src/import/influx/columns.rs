@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use import::excerpt;
-use model::{ColumnDef, Result, quote_name};
+use model::{ColumnDef, DataType, Result, quote_name};
 
 use super::catalog::{Part, quote};
 use super::field::{Field, Kind, column_type};
@@ -60,7 +60,7 @@ pub(super) async fn notes(job: &Job<'_>, parts: &[Part]) -> Result<Vec<String>> 
         let Some(table) = table else { continue };
         for (name, field) in fields {
             let Some((_, column)) = table.columns.find(Key::Field(name)) else { continue };
-            let types = type_note(&qualified(job.database, measurement), column, &field.all_kinds);
+            let types = type_note(&qualified(job.database, measurement), column, field);
             let tag = table.columns.find(Key::Tag(name)).map(|(_, tag)| tag_note(name, column, tag));
             let place = |note| format!("measurement={} field={} {note}", excerpt(measurement), excerpt(name));
             notes.extend(types.into_iter().chain(tag).map(place));
@@ -69,7 +69,8 @@ pub(super) async fn notes(job: &Job<'_>, parts: &[Part]) -> Result<Vec<String>> 
     Ok(notes)
 }
 
-fn type_note(table: &str, column: &ColumnDef, kinds: &BTreeSet<Kind>) -> Option<String> {
+fn type_note(table: &str, column: &ColumnDef, field: &Field) -> Option<String> {
+    let kinds = &field.all_kinds;
     let (has, is_number) = (|kind| kinds.contains(&kind), column.data_type.is_numeric());
     let mut effects = Vec::new();
     if is_number && has(Kind::Boolean) {
@@ -77,6 +78,9 @@ fn type_note(table: &str, column: &ColumnDef, kinds: &BTreeSet<Kind>) -> Option<
     }
     if is_number && has(Kind::Text) {
         effects.push("its strings are numbers, or NULL for a missing-value marker".to_owned());
+    }
+    if column.data_type == DataType::Double && has(Kind::Integer) {
+        effects.push(format!("for operators on integers such as &, write {}::integer", quote(&field.name)));
     }
     if column.data_type.is_string() && kinds.len() > 1 {
         effects.push("queries get all its values as strings".to_owned());
