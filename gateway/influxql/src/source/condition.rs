@@ -84,31 +84,6 @@ impl Condition {
     }
 }
 
-/// A warning if the filter compares a string field with a number, which no point passes.
-pub(super) fn text_field_warning(filter: &Filter) -> Option<String> {
-    let name = &text_compared_with_number(&filter.test, &filter.keys)?.name;
-    Some(format!(
-        "{name} is a string field, so comparing it with a number matches nothing: ALTER STABLE .. MODIFY COLUMN \
-         in SQL converts it"
-    ))
-}
-
-fn text_compared_with_number<'a>(test: &Test, keys: &'a [Key]) -> Option<&'a Key> {
-    match test {
-        Test::And(tests) | Test::Or(tests) => {
-            tests.iter().find_map(|test| text_compared_with_number(test, keys))
-        }
-        Test::Row(Expr::Comparison { left, right, .. }) => match (&**left, &**right) {
-            (Expr::Key(index), Expr::Literal(value)) | (Expr::Literal(value), Expr::Key(index)) => {
-                let is_number = matches!(value.data_type(), Some(given) if given.is_numeric());
-                keys.get(*index).filter(|key| is_number && key.kind == Kind::Field(Type::String))
-            }
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
 /// The test without the parts that InfluxDB evaluates for each point.
 fn of_tags(test: &Test, keys: &[Key]) -> Test {
     let all = |tests: &[Test]| tests.iter().map(|test| of_tags(test, keys)).collect();
@@ -262,10 +237,10 @@ fn or_null(tag: &ColumnDef, test: sql::Expr) -> sql::Expr {
 
 /// Selects the tables of the measurement's retention policy. `None` if those are all.
 ///
-/// A table has the name of the default policy if it was created before SQL gave the policy that name.
+/// A table has the name of the untagged policy if it was created before SQL gave the policy that name.
 pub(super) fn in_policy(measurement: &Measurement) -> Option<sql::Expr> {
     let (tag, policy) = (measurement.policy_tag()?, measurement.policy.as_deref()?);
-    let default = policy.is_empty().then(|| measurement.database.options.default_policy_name());
+    let default = policy.is_empty().then(|| measurement.database.options.untagged_policy_name());
     let named = tree::in_list(tree::column(tag), &mut std::iter::once(policy).chain(default), false);
     Some(if policy.is_empty() { or_null(tag, named) } else { named })
 }
