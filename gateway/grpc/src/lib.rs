@@ -4,7 +4,7 @@
 //!
 //! 1. `server`: the limits, the interceptors, and the list of services.
 //! 2. `consume_route`, `session_route`: the calls that need more than a generated server.
-//! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`: one service each.
+//! 3. `session`, `sql`, `writer`, `subscription`, `backup`, `executor`, `influx`: one service each.
 //! 4. `failover`, `in_flight`, `pause`, `call`: what the services share.
 //! 5. `memory`, `handshake`: the budget for clients, and TLS.
 
@@ -17,6 +17,7 @@ mod failover;
 mod frozen_tests;
 mod handshake;
 mod in_flight;
+mod influx;
 mod memory;
 mod pause;
 mod server;
@@ -27,6 +28,7 @@ mod subscription;
 mod writer;
 
 pub use self::executor::{decode_body, encode_body};
+pub use self::influx::DefineInflux;
 pub use self::server::{discover, serve};
 
 #[cfg(test)]

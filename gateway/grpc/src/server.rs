@@ -11,6 +11,7 @@ use node::cluster::{Discovery, PeerGuard, PeerService};
 use proto::MESSAGE_BYTES_MAX;
 use proto::backup::backup_server::BackupServer;
 use proto::executor::executor_server::ExecutorServer;
+use proto::influx::influx_server::InfluxServer;
 use proto::v1::sql_server::SqlServer;
 use proto::v1::writer_server::WriterServer;
 use services::Services;
@@ -25,6 +26,7 @@ use tonic::{Request, Status};
 
 use crate::consume_route::SubscriptionRoutes;
 use crate::handshake::secure;
+use crate::influx::{DefineInflux, InfluxService};
 use crate::memory::{CountLayer, CountedSocket};
 use crate::session_route::SessionRoutes;
 use crate::{backup, call, executor, sql, writer};
@@ -56,16 +58,18 @@ const DISCOVERY_DRAIN: Duration = Duration::from_millis(100);
 pub fn serve(
     services: Arc<Services>,
     other_routes: Routes,
+    define: DefineInflux,
     peers: Option<(PeerService, PeerGuard)>,
     tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
 ) -> BoxFuture<'static, Result<()>> {
-    Box::pin(serve_until_shutdown(services, other_routes, peers, tls, connections))
+    Box::pin(serve_until_shutdown(services, other_routes, define, peers, tls, connections))
 }
 
 async fn serve_until_shutdown(
     services: Arc<Services>,
     other_routes: Routes,
+    define: DefineInflux,
     peers: Option<(PeerService, PeerGuard)>,
     tls: Option<watch::Receiver<TlsAcceptor>>,
     connections: BoxStream<'static, TcpStream>,
@@ -110,6 +114,10 @@ async fn serve_until_shutdown(
         ))
         .add_service(InterceptedService::new(
             BackupServer::new(backup::BackupService(Arc::clone(&engine))),
+            known.clone(),
+        ))
+        .add_service(InterceptedService::new(
+            InfluxServer::new(InfluxService { engine: Arc::clone(&engine), define }),
             known.clone(),
         ))
         .add_service(InterceptedService::new(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Engine, Outcome, RequestMemory, ResultSender, ResultStream, Session};
 use futures::future::BoxFuture;
-use model::{Code, Error, Result, Zone};
+use model::{Code, DatabaseInfo, Error, Result, Zone};
 use parking_lot::Mutex;
 use query::ast::Statement;
 use query::memory::Reservation;
@@ -69,6 +69,11 @@ impl Context {
             Error::text(Code::DatabaseNotSpecified, "database name required")
                 .hint("add the parameter db, or name the database in the statement")
         })
+    }
+
+    /// A database that the user sees.
+    pub fn database_info(&self, name: &str) -> Result<Arc<DatabaseInfo>> {
+        Ok(Arc::clone(&self.engine.metadata().privileges(&self.session.user).database(name)?.info))
     }
 
     /// Sets the text that SHOW QUERIES lists from now on.

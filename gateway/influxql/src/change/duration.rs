@@ -129,7 +129,7 @@ pub(super) fn conflict(message: &str, database: &DatabaseInfo, name: &str) -> Er
     Error::text(Code::InvalidDatabaseOption, message).about(format_args!("policy={name} duration={duration}"))
 }
 
-fn duration_text(options: &DatabaseOptions, minutes: u64) -> String {
+pub(super) fn duration_text(options: &DatabaseOptions, minutes: u64) -> String {
     if minutes < options.keep_minutes_max() { minutes_text(minutes) } else { "INF".to_owned() }
 }
 

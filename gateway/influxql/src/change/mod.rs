@@ -3,6 +3,7 @@
 mod database;
 mod delete;
 mod duration;
+mod import;
 mod level_11;
 mod retention;
 
@@ -13,6 +14,7 @@ use futures::future::BoxFuture;
 use model::{DatabaseInfo, Result, Zone, invariant};
 use query::ast::{Show, ShowTableKind, Statement as DialectStatement};
 
+pub(crate) use self::import::import_policy;
 use crate::context::Context;
 use crate::syntax::ast::Statement;
 

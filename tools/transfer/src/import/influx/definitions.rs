@@ -1,7 +1,7 @@
 //! Has the server create the source's retention policies and continuous queries, and reports what is left to the user.
 
 use import::{Reporter as _, excerpt};
-use model::{Result, RetentionPolicy};
+use model::{Code, Result, RetentionPolicy};
 use proto::influx::define_request::Definition;
 use proto::influx::{self as wire, DefineRequest, DefineResponse, PolicyDefinition};
 use tool_common::unix_time_ns;
@@ -74,20 +74,25 @@ impl Definitions {
     pub async fn finish(self, job: &Job<'_>, notes: &mut Vec<String>) -> Result<()> {
         let mut fills = Vec::new();
         for query in &self.extras.queries {
-            if let Some(defined) = self.define(job, Definition::ContinuousQuery(query.text.clone())).await? {
-                notes.extend(defined.notes);
-                fills.extend(Some(defined.statement).filter(|text| !text.is_empty()));
-            } else {
-                notes.push(format!(
-                    "left behind: the continuous query {}: {OLD_SERVER}",
-                    excerpt(&query.name)
-                ));
-            }
+            let cause = match self.define(job, Definition::ContinuousQuery(query.text.clone())).await {
+                Ok(Some(defined)) => {
+                    notes.extend(defined.notes);
+                    fills.extend(Some(defined.statement).filter(|text| !text.is_empty()));
+                    continue;
+                }
+                Ok(None) => OLD_SERVER.to_owned(),
+                Err(error) if error.may_retry() => return Err(error),
+                Err(error) if error.code() == Code::DatabaseNotExist => {
+                    format!("{}; import that database, and run this command again", error.message())
+                }
+                Err(error) => format!("{}; {}", error.message(), error.help()),
+            };
+            notes.push(format!("left behind: the continuous query {}: {cause}", excerpt(&query.name)));
         }
         notes.extend(self.extras.left_behind);
         for (purpose, statements) in [
             ("fill the intervals that continuous queries missed during the move", fills),
-            ("give policies the durations of InfluxDB, which deletes older points", self.alterations),
+            ("give policies the durations of InfluxDB, and delete the points that are older", self.alterations),
         ] {
             if !statements.is_empty() {
                 notes.push(format!("after the last copy, run this InfluxQL to {purpose}:"));
