@@ -173,6 +173,11 @@ struct Lengths {
 
 /// The calls of a decoder.
 impl Chunk {
+    /// Reads strings and tags as InfluxDB's own routes do. Call it before the first point.
+    pub const fn use_influxdb_types(&mut self) {
+        (self.has_typed_strings, self.reads_number_tags) = (true, true);
+    }
+
     /// Whether the decoder must stop before the next point.
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -425,8 +430,10 @@ impl Chunk {
         }
         let Series { measurement, table } = &self.series[series];
         let measurement = &self.measurements[*measurement];
-        let (stable, policy) = (measurement.needed.stored().map(|stable| stable.uid), self.context.policy_in(measurement));
-        let check = |name: &str| options.check_table_tick(stable, name, Some(policy), tick, self.context.now_ns);
+        let (stable, policy) =
+            (measurement.needed.stored().map(|stable| stable.uid), self.context.policy_in(measurement));
+        let check =
+            |name: &str| options.check_table_tick(stable, name, Some(policy), tick, self.context.now_ns);
         match table {
             SeriesTable::Cached(target) => check(&target.table.name),
             SeriesTable::Uncached(uncached) => match check(uncached.search.first_name()) {
