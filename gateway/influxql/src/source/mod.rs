@@ -17,6 +17,7 @@ mod keys;
 mod lookup;
 mod measurement;
 mod points;
+mod policy;
 mod request;
 mod rows;
 mod scan;
@@ -32,9 +33,14 @@ mod tree;
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
 pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
+<<<<<<< HEAD
 pub(crate) use lookup::{check_count, has_points, measurements, policies, writable};
+=======
+pub(crate) use lookup::{check_count, measurements, writable};
+>>>>>>> policies
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;
+pub(crate) use policy::{has_points, in_stored_policy, listed_policies, policies, stored_policies};
 pub(crate) use request::{Aggregates, Batch, Points, Read};
 pub(crate) use stored::{has_rows, remove_empty};
 pub(crate) use stream::Stream;
