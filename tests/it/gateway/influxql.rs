@@ -20,6 +20,16 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+<<<<<<< HEAD
+fn select_into() {
+    run("test_into.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn names_and_types() {
+    run("test_names.py");
+=======
 fn names_and_types() {
     run("test_names.py");
 }
@@ -28,6 +38,7 @@ fn names_and_types() {
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn select_into() {
     run("test_into.py");
+>>>>>>> policies
 }
 
 #[test]
@@ -46,6 +57,12 @@ fn retention_policies() {
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn parameters_statuses_and_limits() {
     run("test_http.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn continuous_queries() {
+    run("test_continuous.py");
 }
 
 #[test]

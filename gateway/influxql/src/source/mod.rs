@@ -33,7 +33,11 @@ mod tree;
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
 pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
+<<<<<<< HEAD
+pub(crate) use lookup::{check_count, has_points, measurements, policies, writable};
+=======
 pub(crate) use lookup::{check_count, measurements, writable};
+>>>>>>> policies
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;
 pub(crate) use policy::{has_points, in_stored_policy, listed_policies, policies, stored_policies};
