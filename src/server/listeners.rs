@@ -105,8 +105,14 @@ impl Listeners {
         let kafka = kafka.map(Ok);
         let (grpc_tls, http_tls) = (self.grpc_tls, self.http_tls);
         let flight = gateway_flight::flight_routes(Arc::clone(&services.engine));
-        let grpc =
-            grpc::serve(Arc::clone(&services), flight, gateway_influxql::define, peers, grpc_tls, accept::incoming(self.grpc.socket));
+        let grpc = grpc::serve(
+            Arc::clone(&services),
+            flight,
+            gateway_influxql::define,
+            peers,
+            grpc_tls,
+            accept::incoming(self.grpc.socket),
+        );
         let http = async move {
             if let Some(listener) = self.http {
                 let mut mount = console::mount(Arc::clone(&services.engine));

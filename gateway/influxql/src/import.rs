@@ -35,7 +35,7 @@ async fn run(cx: &Context, request: &DefineRequest) -> Result<DefineResponse> {
             let policy = policy.ok_or_else(|| Error::with(Code::InvalidMessage, "the policy is not listed"))?;
             change::import_policy(cx, &request.database, policy, definition).await?
         }
-        Some(Definition::ContinuousQuery(text)) => continuous::import(cx, request, text).await?,
+        Some(Definition::ContinuousQuery(text)) => continuous::import_query(cx, request, text).await?,
         None => DefineResponse::default(),
     };
     response.notes.extend(cx.take_warnings());

@@ -6,7 +6,7 @@
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `http`: the route, its parameters and its statuses.
+//! 1. `http`, `import`: the route with its parameters and statuses, and the call of `tidemark import URL`.
 //! 2. `statement`: runs the statements of a request in order.
 //! 3. `continuous`, `show`, `change`, `into`, `select`: one module for each kind of statement.
 //! 4. `source`: all reading through the engine.
@@ -22,6 +22,7 @@ mod context;
 mod continuous;
 mod eval;
 mod http;
+mod import;
 mod into;
 mod output;
 mod plan;
@@ -34,6 +35,7 @@ mod syntax;
 
 pub use self::continuous::ContinuousSupervisor;
 pub use self::http::routes;
+pub use self::import::define;
 
 #[cfg(test)]
 mod tests {

@@ -343,7 +343,9 @@ def test_continuous_queries_come_along_and_their_gap_is_filled(source, http, cop
     source.execute(create.format(name))
     for _ in range(2):
         report = copy(into=target.database)
-        assert continuous_queries(target) == {"hourly": continuous_queries(source)["hourly"].replace(name, name + suffix)}
+        assert continuous_queries(target) == {
+            "hourly": continuous_queries(source)["hourly"].replace(name, name + suffix)
+        }
         target.execute(create.format(target.database))
     [fill] = printed(report, "SELECT")
     assert target.query(fill).rows[0][1] >= 4

@@ -10,7 +10,7 @@ use crate::syntax::ast::Statement;
 use crate::syntax::{self, Name, Parameters};
 
 /// `text` names the database and the policy of each measurement, as they are called in InfluxDB.
-pub(crate) async fn import(cx: &Context, request: &DefineRequest, text: &str) -> Result<DefineResponse> {
+pub(crate) async fn import_query(cx: &Context, request: &DefineRequest, text: &str) -> Result<DefineResponse> {
     let mut memory = cx.memory().await?;
     memory.grow(syntax::tree_bytes(text))?;
     let Some(Statement::CreateContinuousQuery(mut query)) = syntax::parse(text, &Parameters::default())?.pop() else {

@@ -2,7 +2,7 @@
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `statement`, `show`: CREATE, DROP and SHOW.
+//! 1. `import`, `statement`, `show`: a query from InfluxDB, CREATE, DROP and SHOW.
 //! 2. `supervisor`: one task for each database.
 //! 3. `runner`: that task, which runs the database's queries in order.
 //! 4. `statuses`: stores what the runs have done.
@@ -10,6 +10,7 @@
 //! 6. `timing`: the due times and the time range of each run.
 //! 7. `stored`: reads the text that the mnode has.
 
+mod import;
 mod progress;
 mod runner;
 mod show;
@@ -21,6 +22,7 @@ mod supervisor;
 mod tests;
 mod timing;
 
+pub(crate) use self::import::import_query;
 pub(crate) use self::show::{show_queries, show_status};
 pub(crate) use self::statement::{create, drop_query};
 pub use self::supervisor::ContinuousSupervisor;

@@ -46,7 +46,7 @@ async fn change(cx: &Context, change: ContinuousChange) -> Result<()> {
     cx.engine.change_metadata(&cx.session, MetadataChange::continuous(change)).await
 }
 
-fn collect_sources<'a>(select: &'a mut Select, found: &mut Vec<&'a mut Measurement>) {
+pub(super) fn collect_sources<'a>(select: &'a mut Select, found: &mut Vec<&'a mut Measurement>) {
     for source in &mut select.sources {
         match source {
             Source::Measurement(measurement) => found.push(measurement),

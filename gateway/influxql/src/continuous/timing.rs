@@ -60,6 +60,14 @@ impl Timing {
         start..self.interval_start(now_ns.saturating_add(self.interval - self.every.min(self.interval)))
     }
 
+    /// The times that the last run before `since_ns` and all runs until `now_ns` compute, without the intervals that begin
+    /// before `first_ns`.
+    pub fn runs_since(&self, since_ns: i64, first_ns: Option<i64>, now_ns: i64) -> Range<i64> {
+        let all = self.range(self.at(since_ns), now_ns);
+        let first = first_ns.map(|first_ns| self.interval_start(first_ns.saturating_add(self.interval - 1)));
+        first.map_or(all.start, |first| first.max(all.start))..all.end
+    }
+
     /// The start of the interval that has `time_ns`.
     pub fn interval_start(&self, time_ns: i64) -> i64 {
         self.floor(time_ns, self.interval)

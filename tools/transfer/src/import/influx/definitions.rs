@@ -92,7 +92,10 @@ impl Definitions {
         notes.extend(self.extras.left_behind);
         for (purpose, statements) in [
             ("fill the intervals that continuous queries missed during the move", fills),
-            ("give policies the durations of InfluxDB, and delete the points that are older", self.alterations),
+            (
+                "give policies the durations of InfluxDB, and delete the points that are older",
+                self.alterations,
+            ),
         ] {
             if !statements.is_empty() {
                 notes.push(format!("after the last copy, run this InfluxQL to {purpose}:"));
