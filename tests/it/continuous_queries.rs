@@ -9,8 +9,7 @@ use crate::support::{Cluster, Server, wait_for};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 /// Adds 1 to the point of each second, which therefore counts the runs that have computed it.
-const COUNTER: &str =
-    "CREATE CONTINUOUS QUERY counter ON d BEGIN SELECT max(v) + 1 AS v INTO runs FROM runs GROUP BY time(1s) END";
+const COUNTER: &str = "CREATE CONTINUOUS QUERY counter ON d BEGIN SELECT max(v) + 1 AS v INTO runs FROM runs GROUP BY time(1s) END";
 
 /// The result of the last statement, by root.
 fn result(node: &Server, statements: &str) -> Value {
@@ -97,8 +96,13 @@ async fn rollups_follow_the_clock_and_an_outage_is_reported_after_restarts() {
     let start_s = now_s().next_multiple_of(3_600);
     server.advance(Duration::from_secs(start_s + 60 - now_s()));
     write(&server, (0..8).map(|half| format!("m v={half} {}", start_s + half * 1_800)));
-    for (name, select) in [("z", "sum(v) AS v INTO hourly FROM m"), ("a", "max(v) AS v INTO copy FROM hourly")] {
-        execute(&server, &format!("CREATE CONTINUOUS QUERY {name} ON d BEGIN SELECT {select} GROUP BY time(1h) END"));
+    for (name, select) in
+        [("z", "sum(v) AS v INTO hourly FROM m"), ("a", "max(v) AS v INTO copy FROM hourly")]
+    {
+        execute(
+            &server,
+            &format!("CREATE CONTINUOUS QUERY {name} ON d BEGIN SELECT {select} GROUP BY time(1h) END"),
+        );
     }
     let hour = |index: u64| json!([start_s + index * 3_600, 4 * index + 1]);
     let await_hours = async |hours: &[u64]| {
@@ -110,7 +114,8 @@ async fn rollups_follow_the_clock_and_an_outage_is_reported_after_restarts() {
 
     // A failed run is not repeated.
     server.sql("CREATE USER ann PASS 'Reader-pass-2'; GRANT ALL ON d.* TO ann");
-    let create = "CREATE+CONTINUOUS+QUERY+hers+ON+d+BEGIN+SELECT+sum(v)+INTO+hers+FROM+m+GROUP+BY+time(1h)+END";
+    let create =
+        "CREATE+CONTINUOUS+QUERY+hers+ON+d+BEGIN+SELECT+sum(v)+INTO+hers+FROM+m+GROUP+BY+time(1h)+END";
     let request = format!("POST /query?u=ann&p=Reader-pass-2&q={create} HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n");
     let mut stream = std::net::TcpStream::connect(server.http_address()).unwrap();
     std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();

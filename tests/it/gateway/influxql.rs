@@ -20,16 +20,6 @@ fn select() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-<<<<<<< HEAD
-fn select_into() {
-    run("test_into.py");
-}
-
-#[test]
-#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn names_and_types() {
-    run("test_names.py");
-=======
 fn names_and_types() {
     run("test_names.py");
 }
@@ -38,7 +28,6 @@ fn names_and_types() {
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn select_into() {
     run("test_into.py");
->>>>>>> policies
 }
 
 #[test]
@@ -63,6 +52,12 @@ fn parameters_statuses_and_limits() {
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn continuous_queries() {
     run("test_continuous.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn msgpack_conflicts_and_window_warnings() {
+    pytest_with_influxdb(&Server::start_with(&["--influxql-msgpack"]), "influxql/test_wire.py", &[]);
 }
 
 #[test]
