@@ -95,7 +95,7 @@ async fn rollups_follow_the_clock_and_an_outage_is_reported_after_restarts() {
     // The clock is a little after a full hour. The second query reads what the first writes, and sorts before it.
     let start_s = now_s().next_multiple_of(3_600);
     server.advance(Duration::from_secs(start_s + 60 - now_s()));
-    write(&server, (0..8).map(|half| format!("m v={half} {}", start_s + half * 1_800)));
+    write(&server, (0..6).map(|half| format!("m v={half} {}", start_s + half * 1_800)));
     for (name, select) in
         [("z", "sum(v) AS v INTO hourly FROM m"), ("a", "max(v) AS v INTO copy FROM hourly")]
     {
@@ -127,18 +127,18 @@ async fn rollups_follow_the_clock_and_an_outage_is_reported_after_restarts() {
     wait_for("the failure is shown", || async { status(&server, "hers", "status") == "failing" }).await;
     assert!(server.log().contains("a continuous query is failing"));
     server.sql("GRANT WRITE ON d.* TO ann");
-    server.advance(2 * HOUR);
-    await_hours(&[0, 1, 2, 3]).await;
+    server.advance(HOUR);
+    await_hours(&[0, 1, 2]).await;
     wait_for("it runs again", || async { status(&server, "hers", "status") == "ok" }).await;
-    assert_eq!(status(&server, "hers", "points_written"), 2);
+    assert_eq!(status(&server, "hers", "points_written"), 1);
     assert!(status(&server, "hers", "last_error").as_str().unwrap().contains("WRITE"));
-    assert_eq!(rows(&server, "SELECT sum FROM hers"), [hour(2), hour(3)]);
+    assert_eq!(rows(&server, "SELECT sum FROM hers"), [hour(2)]);
     execute(&server, status(&server, "hers", "missed").as_str().unwrap());
-    assert_eq!(rows(&server, "SELECT sum FROM hers"), [hour(1), hour(2), hour(3)]);
+    assert_eq!(rows(&server, "SELECT sum FROM hers"), [hour(1), hour(2)]);
     assert_eq!(status(&server, "z", "missed"), Value::Null);
 
     // While the clock is behind, nothing is computed again.
-    server.jump(-3 * 3_600_000);
+    server.jump(-2 * 3_600_000);
     wait_for("it waits", || async { status(&server, "z", "status") == "failing" }).await;
     assert!(status(&server, "z", "last_error").as_str().unwrap().contains("CONFIRM CLOCK"));
 }

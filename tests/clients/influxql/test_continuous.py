@@ -17,7 +17,8 @@ def create(name, database, select="mean(v) INTO t FROM m", grouping="time(1h)", 
 
 
 def listed(server, statement="SHOW CONTINUOUS QUERIES"):
-    return [series for series in server.query(statement).series if series["name"] == server.database]
+    """InfluxDB omits `values` if there are none."""
+    return [{"values": []} | series for series in server.query(statement).series if series["name"] == server.database]
 
 
 def wait_for(condition):
@@ -55,7 +56,7 @@ def test_statements(pair: Pair):
     assert len(listed(pair.judge)[0]["values"]) == 4 and listed(pair.tidemark) == listed(pair.judge)
 
     pair.query(f"DROP DATABASE {name}; CREATE DATABASE {name}")
-    assert listed(pair.tidemark) == listed(pair.judge) == [{"name": name, "columns": ["name", "query"]}]
+    assert listed(pair.tidemark) == listed(pair.judge) == [{"name": name, "columns": ["name", "query"], "values": []}]
 
 
 @pytest.mark.parametrize(("select", "grouping"), [("v INTO t FROM m", ""), ("absent(v) INTO t FROM m", "time(1h)")])
@@ -114,7 +115,7 @@ def test_privileges(pair: Pair, http: str):
             assert users[user].query(text).status == 403, (user, text)
 
     def names(server, statement):
-        return [row[0] for series in listed(server, statement) for row in series.get("values", [])]
+        return [row[0] for series in listed(server, statement) for row in series["values"]]
 
     servers = [pair.tidemark, *users.values()]
     both = ["roots", "hers"]
