@@ -201,7 +201,7 @@ fn the_longest_durations_do_not_overflow() {
         let mut progress = Progress::new(timing, 0, ContinuousStatus::default());
         for time_ns in [at("01-01T00"), i64::MAX] {
             run(&mut progress, time_ns, true).unwrap();
-            assert!(progress.due_ns(time_ns) >= time_ns);
+            assert!(progress.status.settled_ns.is_some_and(|settled_ns| settled_ns <= time_ns));
         }
     }
 }
