@@ -305,7 +305,7 @@ def test_a_policy_keeps_its_duration_if_old_points_are_skipped(source, target, c
 
 def test_durations_of_a_target_are_not_shortened_and_its_own_stay(source, target, copy):
     name = source.database
-    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d SHARD DURATION 1d")
     source.execute(f"ALTER RETENTION POLICY year ON {name} DURATION 52w")
     source.write([f"m v=1 {time.time_ns() - 10 * DAY}"], rp="year")
     target.create()
@@ -356,7 +356,7 @@ def test_continuous_queries_come_along_and_their_gap_is_filled(source, http, cop
 
 def test_a_gap_is_not_filled_from_points_that_have_expired(source, target, copy):
     name = source.database
-    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d SHARD DURATION 1d")
     select = "SELECT sum(v) INTO year.m FROM m GROUP BY time(1h)"
     source.execute(f"CREATE CONTINUOUS QUERY hourly ON {name} RESAMPLE FOR 7d BEGIN {select} END")
     oldest = time.time_ns() - 2 * DAY
