@@ -58,10 +58,15 @@ def copy(grpc, source, tmp_path):
     return run
 
 
+def chunked_series(endpoint, text):
+    """Chunks avoid `max-row-limit`."""
+    answer = endpoint.query(text, epoch="ns", chunked="true")
+    return [own for line in answer.text.splitlines() for own in Answer(answer.status, line).series]
+
+
 def series(endpoint, measurement):
-    """The tags and values of each point, without the empty columns of other policies. Chunks avoid `max-row-limit`."""
-    answer = endpoint.query(f"SELECT *::field FROM {measurement} GROUP BY *", epoch="ns", chunked="true")
-    found = [own for line in answer.text.splitlines() for own in Answer(answer.status, line).series]
+    """The tags and values of each point, without the empty columns of other policies."""
+    found = chunked_series(endpoint, f"SELECT *::field FROM {measurement} GROUP BY *")
     return sorted(
         (
             sorted(tag for tag in own.get("tags", {}).items() if tag[1]),
@@ -73,12 +78,12 @@ def series(endpoint, measurement):
 
 
 def durations(endpoint):
-    return {row[0]: row[1] for row in endpoint.query("SHOW RETENTION POLICIES").rows}
+    return {row[0]: row[1] for own in chunked_series(endpoint, "SHOW RETENTION POLICIES") for row in own["values"]}
 
 
 def continuous_queries(endpoint):
     """The statements by name."""
-    listed = endpoint.query("SHOW CONTINUOUS QUERIES", chunked="true").series
+    listed = chunked_series(endpoint, "SHOW CONTINUOUS QUERIES")
     return {row[0]: row[1] for own in listed if own["name"] == endpoint.database for row in own.get("values", [])}
 
 
@@ -262,8 +267,9 @@ def test_policies_come_along_also_without_points(source, target, copy):
     source.write([f"m v=3 {START}"], rp="year")
     for _ in range(2):
         assert printed(copy(), "ALTER") == []
-        # Chunks avoid `max-row-limit`.
-        expected = source.query("SHOW RETENTION POLICIES", chunked="true").rows
+        [listed] = chunked_series(source, "SHOW RETENTION POLICIES")
+        # A day is the shortest duration.
+        expected = [[cell if cell != "1h30m0s" else "24h0m0s" for cell in row] for row in listed["values"]]
         assert sorted(target.query("SHOW RETENTION POLICIES").rows) == sorted(expected)
         for statement in statements:
             target.execute(statement)
@@ -401,7 +407,7 @@ def test_what_is_left_behind_is_named(tmp_path_factory, source, target, copy):
             query.format("forecast", name, "holt_winters(mean(v), 2, 0)", "f", "m"),
             query.format("outward", name, "mean(v)", f"{name}_other..m", "m"),
             query.format("inward", f"{name}_other", "mean(v)", "n", f"{name}..m"),
-            query.format("unrelated", f"{name}_other", "mean(v)", "o", "m"),
+            query.format("unrelated", f"{name}_other", "mean(v)", f"{name}_other..o", f"{name}_other..m"),
             query.format("daily", name, "mean(v)", "d", "m"),
         ]:
             admin.execute(statement)
