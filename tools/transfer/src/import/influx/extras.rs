@@ -24,7 +24,7 @@ pub(super) struct ContinuousQuery {
 impl Extras {
     pub async fn read(source: &Influx) -> Result<Self> {
         let (mut extras, database) = (Self::default(), source.address.database.as_str());
-        for series in extras.list(source, "CONTINUOUS QUERIES").await? {
+        for series in extras.list(source, "CONTINUOUS QUERIES").await {
             for row in series.values {
                 let [Json::String(name), Json::String(text), ..] = row.as_slice() else {
                     return Err(unexpected("a continuous query", &source.address.shown));
@@ -39,28 +39,25 @@ impl Extras {
                 }
             }
         }
-        let mut subscriptions = extras.list(source, "SUBSCRIPTIONS").await?;
+        let mut subscriptions = extras.list(source, "SUBSCRIPTIONS").await;
         subscriptions.retain(|series| series.name == database);
         extras.leave("subscriptions", &subscriptions, 1, "their receivers can read a topic instead");
-        let users = extras.list(source, "USERS").await?;
+        let users = extras.list(source, "USERS").await;
         extras.leave("users", &users, 0, "create them in SQL, with CREATE USER and GRANT");
         Ok(extras)
     }
 
-    /// Some lists need an admin, and the points can be copied without them.
-    async fn list(&mut self, source: &Influx, what: &str) -> Result<Vec<Series>> {
-        match source.all(&format!("SHOW {what}")).await {
-            Err(error) if error.code() != Code::Unreachable => {
-                let cause = if error.code() == Code::NoPrivilege {
-                    "the login may not list them"
-                } else {
-                    error.message()
-                };
-                self.left_behind.push(format!("left behind: any {}: {cause}", what.to_lowercase()));
-                Ok(Vec::new())
-            }
-            listed => listed,
-        }
+    /// The points can be copied without a list. Some need an admin, and other servers with InfluxQL lack them.
+    async fn list(&mut self, source: &Influx, what: &str) -> Vec<Series> {
+        source.all(&format!("SHOW {what}")).await.unwrap_or_else(|error| {
+            let cause = if error.code() == Code::NoPrivilege {
+                "the login may not list them"
+            } else {
+                error.message()
+            };
+            self.left_behind.push(format!("left behind: any {}: {cause}", what.to_lowercase()));
+            Vec::new()
+        })
     }
 
     fn leave(&mut self, what: &str, listed: &[Series], name_column: usize, remedy: &str) {
