@@ -466,3 +466,12 @@ def test_the_shell_of_influxdb_imports_an_export(target, tmp_path):
     subprocess.run([program("influx"), *login, "-import", "-path", tmp_path / "export"], check=True)
     assert series(target, "m") == [([("h", "a")], [("time", START + 1), ("v", 1)])]
     assert series(target, '"year".m') == [([("h", "a")], [("time", START + 1), ("v", 2)])]
+    target.execute(f"ALTER RETENTION POLICY year ON {name} DEFAULT")
+    assert series(target, "m") == series(target, '"year".m')
+
+
+def test_a_policy_named_default_stays_apart_once_it_is_created(target):
+    target.create("default")
+    for value, policy in enumerate(["autogen", "default"]):
+        target.write([f"m v={value} {START}"], rp=policy)
+    assert [target.query(f'SELECT v FROM "{policy}".m').rows[0][1] for policy in ["autogen", "default"]] == [0, 1]
