@@ -58,10 +58,15 @@ def copy(grpc, source, tmp_path):
     return run
 
 
+def chunked_series(endpoint, text):
+    """Chunks avoid `max-row-limit`."""
+    answer = endpoint.query(text, epoch="ns", chunked="true")
+    return [own for line in answer.text.splitlines() for own in Answer(answer.status, line).series]
+
+
 def series(endpoint, measurement):
-    """The tags and values of each point, without the empty columns of other policies. Chunks avoid `max-row-limit`."""
-    answer = endpoint.query(f"SELECT *::field FROM {measurement} GROUP BY *", epoch="ns", chunked="true")
-    found = [own for line in answer.text.splitlines() for own in Answer(answer.status, line).series]
+    """The tags and values of each point, without the empty columns of other policies."""
+    found = chunked_series(endpoint, f"SELECT *::field FROM {measurement} GROUP BY *")
     return sorted(
         (
             sorted(tag for tag in own.get("tags", {}).items() if tag[1]),
@@ -73,12 +78,12 @@ def series(endpoint, measurement):
 
 
 def durations(endpoint):
-    return {row[0]: row[1] for row in endpoint.query("SHOW RETENTION POLICIES").rows}
+    return {row[0]: row[1] for own in chunked_series(endpoint, "SHOW RETENTION POLICIES") for row in own["values"]}
 
 
 def continuous_queries(endpoint):
     """The statements by name."""
-    listed = endpoint.query("SHOW CONTINUOUS QUERIES", chunked="true").series
+    listed = chunked_series(endpoint, "SHOW CONTINUOUS QUERIES")
     return {row[0]: row[1] for own in listed if own["name"] == endpoint.database for row in own.get("values", [])}
 
 
@@ -262,8 +267,9 @@ def test_policies_come_along_also_without_points(source, target, copy):
     source.write([f"m v=3 {START}"], rp="year")
     for _ in range(2):
         assert printed(copy(), "ALTER") == []
-        # Chunks avoid `max-row-limit`.
-        expected = source.query("SHOW RETENTION POLICIES", chunked="true").rows
+        [listed] = chunked_series(source, "SHOW RETENTION POLICIES")
+        # A day is the shortest duration.
+        expected = [[cell if cell != "1h30m0s" else "24h0m0s" for cell in row] for row in listed["values"]]
         assert sorted(target.query("SHOW RETENTION POLICIES").rows) == sorted(expected)
         for statement in statements:
             target.execute(statement)
@@ -305,7 +311,7 @@ def test_a_policy_keeps_its_duration_if_old_points_are_skipped(source, target, c
 
 def test_durations_of_a_target_are_not_shortened_and_its_own_stay(source, target, copy):
     name = source.database
-    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d SHARD DURATION 1d")
     source.execute(f"ALTER RETENTION POLICY year ON {name} DURATION 52w")
     source.write([f"m v=1 {time.time_ns() - 10 * DAY}"], rp="year")
     target.create()
@@ -356,7 +362,7 @@ def test_continuous_queries_come_along_and_their_gap_is_filled(source, http, cop
 
 def test_a_gap_is_not_filled_from_points_that_have_expired(source, target, copy):
     name = source.database
-    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d")
+    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d SHARD DURATION 1d")
     select = "SELECT sum(v) INTO year.m FROM m GROUP BY time(1h)"
     source.execute(f"CREATE CONTINUOUS QUERY hourly ON {name} RESAMPLE FOR 7d BEGIN {select} END")
     oldest = time.time_ns() - 2 * DAY
@@ -401,7 +407,7 @@ def test_what_is_left_behind_is_named(tmp_path_factory, source, target, copy):
             query.format("forecast", name, "holt_winters(mean(v), 2, 0)", "f", "m"),
             query.format("outward", name, "mean(v)", f"{name}_other..m", "m"),
             query.format("inward", f"{name}_other", "mean(v)", "n", f"{name}..m"),
-            query.format("unrelated", f"{name}_other", "mean(v)", "o", "m"),
+            query.format("unrelated", f"{name}_other", "mean(v)", f"{name}_other..o", f"{name}_other..m"),
             query.format("daily", name, "mean(v)", "d", "m"),
         ]:
             admin.execute(statement)
@@ -460,3 +466,12 @@ def test_the_shell_of_influxdb_imports_an_export(target, tmp_path):
     subprocess.run([program("influx"), *login, "-import", "-path", tmp_path / "export"], check=True)
     assert series(target, "m") == [([("h", "a")], [("time", START + 1), ("v", 1)])]
     assert series(target, '"year".m') == [([("h", "a")], [("time", START + 1), ("v", 2)])]
+    target.execute(f"ALTER RETENTION POLICY year ON {name} DEFAULT")
+    assert series(target, "m") == series(target, '"year".m')
+
+
+def test_a_policy_named_default_stays_apart_once_it_is_created(target):
+    target.create("default")
+    for value, policy in enumerate(["autogen", "default"]):
+        target.write([f"m v={value} {START}"], rp=policy)
+    assert [target.query(f'SELECT v FROM "{policy}".m').rows[0][1] for policy in ["autogen", "default"]] == [0, 1]
