@@ -27,6 +27,7 @@ mod links;
 mod membership;
 mod metrics;
 mod placement;
+mod policy_expiry;
 mod policy_statements;
 mod protocols;
 mod queries;
