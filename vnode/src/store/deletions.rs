@@ -10,6 +10,9 @@ use super::cut_offs::CutOffs;
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
 use super::rows::Segment;
 
+/// A scan searches a tombstone with more tables instead of indexing it. The expiry of a policy can list most children.
+const INDEXED_TABLES_MAX: usize = if cfg!(test) { 1 } else { 1_024 };
+
 /// All deletions of a vnode. Shared with readers and copied on write.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deletions {
@@ -114,6 +117,9 @@ impl Deletions {
             found.newest = found.newest.max(tombstone.version);
             match &tombstone.scope {
                 DeleteScope::All => found.all.push(cut),
+                DeleteScope::Tables(tables) if tables.len() > INDEXED_TABLES_MAX => {
+                    found.of_many.push((Arc::clone(tables), cut));
+                }
                 DeleteScope::Tables(tables) => {
                     for table in tables.iter() {
                         found.by_table.entry(*table).or_default().push(cut);
@@ -158,6 +164,8 @@ struct DeletedRange {
 pub(crate) struct OwnerDeletions {
     all: Vec<DeletedRange>,
     by_table: HashMap<TableUid, Vec<DeletedRange>>,
+    /// Each with its sorted tables.
+    of_many: Vec<(Arc<[TableUid]>, DeletedRange)>,
     dropped: Arc<BTreeMap<TableUid, Version>>,
     newest: Version,
     /// Hides rows of every version.
@@ -175,7 +183,11 @@ impl OwnerDeletions {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.by_table.is_empty() && self.dropped.is_empty() && self.cut_offs.is_none()
+        self.all.is_empty()
+            && self.by_table.is_empty()
+            && self.of_many.is_empty()
+            && self.dropped.is_empty()
+            && self.cut_offs.is_none()
     }
 
     /// Whether no tombstone is newer than `version`.
@@ -216,7 +228,9 @@ impl OwnerDeletions {
         if let Some(cut_offs) = &self.cut_offs {
             time.first = time.first.max(cut_offs.of(table));
         }
+        let of_many = self.of_many.iter().filter(|(tables, _)| tables.binary_search(&table).is_ok());
         let cuts = self.all.iter().chain(self.by_table.get(&table).into_iter().flatten());
+        let cuts = cuts.chain(of_many.map(|(_, cut)| cut));
         let mut hidden: Vec<TimeRange> =
             cuts.filter(|cut| cut.version > version).map(|cut| cut.range).collect();
         hidden.sort_by_key(|range| range.first);

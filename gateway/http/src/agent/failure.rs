@@ -52,9 +52,16 @@ impl Failure {
         let Some(first) = errors.first() else { return Ok(StatusCode::NO_CONTENT) };
         let reasons: Vec<_> = errors.iter().map(|point| point.error.to_string()).collect();
         let reasons = reasons.join("\n").replace(RESEND_PHRASE.0, RESEND_PHRASE.1);
+        // Programs for InfluxDB look for these words, and do not send such points again.
+        let is_late = errors.iter().all(|point| point.error.code() == Code::TimestampOutOfRange);
+        let late = if is_late {
+            format!("; points beyond retention policy dropped={rejected}")
+        } else {
+            String::new()
+        };
         Err(Self {
             status: StatusCode::BAD_REQUEST,
-            message: format!("partial write: {reasons}; written={accepted} dropped={rejected}"),
+            message: format!("partial write: {reasons}{late}; written={accepted} dropped={rejected}"),
             line: first.error.place().map(|place| place.line),
         })
     }
