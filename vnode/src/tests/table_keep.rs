@@ -256,7 +256,7 @@ async fn one_child_among_many_frees_its_space_with_one_record_that_no_reader_see
 }
 
 /// Creates `count` children with a row of 40 days ago, alternately in the policies "z1" and "z2".
-async fn interleave(vnode: &Vnode, count: usize) {
+async fn interleave(vnode: &Arc<Vnode>, count: usize) {
     let names = Vec::from_iter((0..count).map(|n| format!("t{n}")));
     let mut request =
         rows(&Vec::from_iter(names.iter().map(|name| (name.as_str(), -40 * DAY_MS, 1))), Some(1));
