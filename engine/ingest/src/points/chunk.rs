@@ -488,7 +488,8 @@ impl Chunk {
     #[must_use]
     pub fn new(context: ChunkContext) -> Self {
         let name_key = context.table_name_key.as_deref().unwrap_or_default();
-        let policy = context.policy();
+        // The table of a series can depend on whether its policy is stored.
+        let policy = (context.policy(), context.database.options.policies.get(context.policy()).is_some());
         let key = format!("{} {} {name_key:?}{policy:?}", context.database.id, context.protocol).into_bytes();
         Self {
             accepted_ticks: context.database.options.accepted_ticks(context.now_ns),
