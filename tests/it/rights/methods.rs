@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::future::Future;
 
 use client::Code;
+use proto::influx::DefineRequest;
+use proto::influx::influx_client::InfluxClient;
 use proto::status::{from_detail, from_status};
 use proto::v1;
 use proto::v1::consume_request::Action;
@@ -19,7 +21,10 @@ use tonic::{Request, Response, Status};
 use super::people::{PASSWORD, People, ROLES, topic_of};
 use crate::support::{Server, query, repository, run};
 
-const CONTRACT: &str = include_str!("../../../proto/proto/tidemark/v1/tidemark.proto");
+const CONTRACT: &str = concat!(
+    include_str!("../../../proto/proto/tidemark/v1/tidemark.proto"),
+    include_str!("../../../proto/proto/tidemark/influx/v1/influx.proto")
+);
 
 /// Method, and the code of each role of [`ROLES`]; 0 where it is allowed.
 type Row = (&'static str, [u16; 7]);
@@ -45,6 +50,8 @@ const METHODS: &[Row] = &[
     // What it names is tested with the lists.
     ("Sql.Complete", ALL),
     ("Sql.DescribeLayout", SEES),
+    // What it defines needs the privileges of the same InfluxQL statement.
+    ("Influx.Define", SEES),
     ("Writer.DescribeTarget", WRITES),
     ("Writer.Write", WRITES),
     ("Writer.WriteLines", WRITES),
@@ -193,6 +200,10 @@ impl Caller {
             "Sql.DescribeLayout" => {
                 let request = v1::DescribeLayoutRequest { database: "plant".into() };
                 code(SqlClient::new(channel).describe_layout(self.request(request)).await)
+            }
+            "Influx.Define" => {
+                let request = DefineRequest { database: "plant".into(), ..Default::default() };
+                code(InfluxClient::new(channel).define(self.request(request)).await)
             }
             "Writer.DescribeTarget" => {
                 let request = v1::DescribeTargetRequest { database: "plant".into(), table: "t".into() };
@@ -384,7 +395,7 @@ async fn a_restricted_user_may_call_no_other_service() {
     for folder in std::fs::read_dir(repository().join("proto/proto/tidemark")).unwrap() {
         let folder = folder.unwrap();
         let name = folder.file_name().into_string().unwrap();
-        if name == "v1" {
+        if name == "v1" || name == "influx" {
             continue;
         }
         let contract = std::fs::read_to_string(folder.path().join(format!("v1/{name}.proto"))).unwrap();
