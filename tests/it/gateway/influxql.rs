@@ -14,6 +14,12 @@ fn generated_queries() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
+fn generated_sequences() {
+    run("test_sequences.py");
+}
+
+#[test]
+#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
 fn select() {
     run("test_select.py");
 }
@@ -55,6 +61,13 @@ fn copy() {
 fn extended_generated_queries() {
     let variables = [("INFLUXQL_QUERIES", "50000".as_ref())];
     pytest_with_influxdb(&Server::start(), "influxql/test_generated.py", &variables);
+}
+
+#[test]
+#[ignore = "extended suite: 600 sequences of statements and writes, each also on InfluxDB"]
+fn extended_generated_sequences() {
+    let variables = [("INFLUXQL_SEQUENCES", "600".as_ref())];
+    pytest_with_influxdb(&Server::start(), "influxql/test_sequences.py", &variables);
 }
 
 #[tokio::test(flavor = "multi_thread")]
