@@ -23,11 +23,11 @@ from influxql.sequences import Import, Statement, Step, Write, sequence
 
 @dataclass
 class SequenceReport(Report):
-    # The answers for a changed type that differ, and have a warning or an error.
+    # The answers that differ where the manual allows it, and have a warning or an error.
     warned: int = 0
 
     def describe(self, examples: int = 3, width: int = 400) -> str:
-        return f"{super().describe(examples, width)}\n{self.warned} more differ for a changed type, and say so."
+        return f"{super().describe(examples, width)}\n{self.warned} more differ as documented, with a warning or an error."
 
 
 @dataclass
@@ -84,7 +84,8 @@ class Trial:
 
     def statement(self, step: Statement) -> bool:
         found, expected = (server.query(step.text, rp=step.policy) for server in (self.tested, self.judge))
-        if step.may_warn and difference(found, expected) and warns(found):
+        may_differ = step.may_warn or (step.may_succeed and expected.error and not found.error)
+        if may_differ and difference(found, expected) and warns(found):
             self.report.warned += 1
             return True
         before = len(self.report.faults)

@@ -18,6 +18,8 @@ class Statement:
     policy: str = ""
     # Whether it reads a name whose type has changed. Then another answer is allowed, if it has a warning or an error.
     may_warn: bool = False
+    # Whether it may succeed with a warning where the judge refuses it. A CREATE that would shorten a policy does that.
+    may_succeed: bool = False
 
     @property
     def changes(self) -> bool:
@@ -103,7 +105,7 @@ class Policies:
         return self.random.choice(list(self.existing))
 
     def change(self, kind: str, text: str) -> Iterator[Step]:
-        yield Statement(kind, text)
+        yield Statement(kind, text, may_succeed=text.startswith("CREATE"))
         yield Statement(f"{kind}, list", f"SHOW RETENTION POLICIES ON {self.database}")
 
     def create(self) -> Iterator[Step]:
@@ -252,7 +254,8 @@ def changed_type(random: Random, database: str, today: int) -> Iterator[Step]:
         source, tags = f"FROM {part.policy}.m WHERE {part.range}", random.choice(["", " GROUP BY host"])
         # The series of a rollup have the same times, so they are not merged.
         tags = " GROUP BY host" if part.start == parts[0].start and part != parts[0] else tags
-        fill = random.choice(["null", "none", "previous", *(["0", "linear"] if own in ("integer", "float") else [])])
+        # Between integers of a widened column, `fill(linear)` gives fractions. The manual lists that difference.
+        fill = random.choice(["null", "none", "previous", *{"integer": ["0"], "float": ["0", "linear"]}.get(own, [])])
         forms = {
             "column": f"SELECT {column} {source}{tags}",
             "total": f"SELECT {call} {source}{tags}",
@@ -293,7 +296,9 @@ def field_and_tag(random: Random, database: str, today: int) -> Iterator[Step]:
         }
         form, text = random.choice(list(forms.items()))
         yield Statement(f"{form} of {role}", text)
-    yield Statement("delete", random.choice(["DELETE", "DROP SERIES"]) + " FROM m WHERE room = 'hall'")
+    # The judge refuses to delete by a key that became a field.
+    if roles[0] == "field":
+        yield Statement("delete", random.choice(["DELETE", "DROP SERIES"]) + " FROM m WHERE room = 'hall'")
     for part in parts:
         yield Statement("delete, read", f"SELECT count(v) FROM {part.policy}.m WHERE {part.range} GROUP BY host")
 
