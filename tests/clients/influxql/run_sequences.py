@@ -27,7 +27,9 @@ class SequenceReport(Report):
     warned: int = 0
 
     def describe(self, examples: int = 3, width: int = 400) -> str:
-        return f"{super().describe(examples, width)}\n{self.warned} more differ as documented, with a warning or an error."
+        return (
+            f"{super().describe(examples, width)}\n{self.warned} more differ as documented, with a warning or an error."
+        )
 
 
 @dataclass

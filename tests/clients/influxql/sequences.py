@@ -69,16 +69,21 @@ class Policies:
 
     Points are about 2 or 100 days old, and no duration is close to either. A policy that may have old points is not
     shortened below their age, because the servers remove expired points at different times.
+
+    The manual lists two more cases where only the judge refuses a CREATE, and they are left out: the policy exists with
+    this duration and another shard duration, or it is the `autogen` that no statement has given a duration.
     """
 
     NAMES = ["autogen", "week", "1d", "Long term"]
-    SHORT, LONG = ["7d", "30d", "240h0m0s"], ["52w", "26280h", "INF", "0s"]
+    SHORT, LONG = ["7d", "30d", "240h0m0s"], ["52w", "26280h", "INF"]
 
     def __init__(self, random: Random, database: str, today: int) -> None:
         self.random, self.database, self.today = random, database, today
         self.default = "autogen"
         # The statement that created each policy.
         self.existing: dict[str, str] = {}
+        self.durations: dict[str, str] = {}
+        self.with_altered_shards: set[str] = set()
         self.with_old_points: set[str] = set()
         self.values = iter(random.sample(range(-1000, 6400), 2000))
 
@@ -86,7 +91,8 @@ class Policies:
         text = f"CREATE DATABASE {self.database}"
         if self.random.random() < 0.5:
             self.default = self.random.choice(self.NAMES)
-            text += f" WITH DURATION {self.duration(self.default)}{self.shards()} NAME {quoted(self.default)}"
+            self.durations[self.default] = duration = self.duration(self.default)
+            text += f" WITH DURATION {duration}{self.shards()} NAME {quoted(self.default)}"
         self.existing[self.default] = text
         yield Statement("create database", text)
         weights = {self.create: 4, self.repeat: 1, self.alter: 3, self.drop: 1, self.write: 6, self.copy: 4}
@@ -111,30 +117,39 @@ class Policies:
     def create(self) -> Iterator[Step]:
         """If the policy exists, that fails unless it has these settings."""
         name, default = self.random.choice(self.NAMES), self.random.choice(["", "", "", " DEFAULT"])
-        settings = f"DURATION {self.duration(name)} REPLICATION 1{self.shards()}{default}"
+        duration = self.duration(name)
+        if name in self.existing and self.durations.get(name, duration) == duration:
+            return
+        settings = f"DURATION {duration} REPLICATION 1{self.shards()}{default}"
         text = f"CREATE RETENTION POLICY {quoted(name)} ON {self.database} {settings}"
         kind = "create again" if name in self.existing else "create"
         if name not in self.existing:
-            self.existing[name] = text
+            self.existing[name], self.durations[name] = text, duration
             self.default = name if default else self.default
         yield from self.change(kind + default.lower(), text)
 
     def repeat(self) -> Iterator[Step]:
-        yield from self.change("repeat", self.existing[self.policy()])
+        name = self.policy()
+        if name not in self.with_altered_shards or f" DURATION {self.durations[name]} " not in self.existing[name]:
+            yield from self.change("repeat", self.existing[name])
 
     def alter(self) -> Iterator[Step]:
         name = self.policy() if self.random.random() < 0.9 else "absent"
-        duration = f"DURATION {self.duration(name)}"
-        settings = self.random.choice([duration, duration, f"{duration} REPLICATION 1 SHARD DURATION 1d", "DEFAULT"])
-        if settings == "DEFAULT" and name in self.existing:
-            self.default = name
-        kind = "alter default" if settings == "DEFAULT" else "alter"
-        yield from self.change(kind, f"ALTER RETENTION POLICY {quoted(name)} ON {self.database} {settings}")
+        text = f"ALTER RETENTION POLICY {quoted(name)} ON {self.database}"
+        if self.random.random() < 0.25:
+            self.default = name if name in self.existing else self.default
+            yield from self.change("alter default", f"{text} DEFAULT")
+            return
+        self.durations[name], shards = self.duration(name), self.shards()
+        if shards:
+            self.with_altered_shards.add(name)
+        yield from self.change("alter", f"{text} DURATION {self.durations[name].replace('INF', '0s')}{shards}")
 
     def drop(self) -> Iterator[Step]:
         name = self.random.choice([name for name in self.NAMES if name != self.default])
         self.existing.pop(name, None)
         self.with_old_points.discard(name)
+        self.with_altered_shards.discard(name)
         yield from self.change("drop", f"DROP RETENTION POLICY {quoted(name)} ON {self.database}")
         yield self.read(name)
 
