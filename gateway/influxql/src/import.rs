@@ -32,7 +32,8 @@ async fn run(cx: &Context, request: &DefineRequest) -> Result<DefineResponse> {
     let mut response = match &request.definition {
         Some(Definition::Policy(definition)) => {
             let policy = request.policies.iter().find(|policy| policy.name == definition.name);
-            let policy = policy.ok_or_else(|| Error::with(Code::InvalidMessage, "the policy is not listed"))?;
+            let policy =
+                policy.ok_or_else(|| Error::with(Code::InvalidMessage, "the policy is not listed"))?;
             change::import_policy(cx, &request.database, policy, definition).await?
         }
         Some(Definition::ContinuousQuery(text)) => continuous::import_query(cx, request, text).await?,

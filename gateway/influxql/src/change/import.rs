@@ -36,7 +36,9 @@ pub(crate) async fn import_policy(
         Err(error) if error.may_retry() => return Err(error),
         Err(error) if !is_there => {
             let cause = gateway_http::describe(&error);
-            response.notes.push(format!("left behind: the retention policy {name}, but not its points: {cause}"));
+            response
+                .notes
+                .push(format!("left behind: the retention policy {name}, but not its points: {cause}"));
             return Ok(response);
         }
         _ => {}
@@ -47,7 +49,8 @@ pub(crate) async fn import_policy(
             UNLIMITED => "INF".to_owned(),
             duration_ns => Literal::Duration(duration_ns).to_string(),
         };
-        response.statement = format!("ALTER RETENTION POLICY {name} ON {} DURATION {duration}", Name(database));
+        response.statement =
+            format!("ALTER RETENTION POLICY {name} ON {} DURATION {duration}", Name(database));
     }
     Ok(response)
 }
@@ -71,7 +74,8 @@ async fn store(
     }
     // An application has created the policy, or the user has set its duration after an earlier copy.
     if has_old_points && kept == granted && definition.may_lengthen {
-        return retention::alter(cx, &database.name, &Policy { duration_ns: Some(UNLIMITED), ..policy }).await;
+        return retention::alter(cx, &database.name, &Policy { duration_ns: Some(UNLIMITED), ..policy })
+            .await;
     }
     // Somebody has chosen the policy's duration, or the database's KEEP.
     if is_defined || kept < granted {

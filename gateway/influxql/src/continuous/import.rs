@@ -10,17 +10,24 @@ use crate::syntax::ast::Statement;
 use crate::syntax::{self, Name, Parameters};
 
 /// `text` names the database and the policy of each measurement, as they are called in InfluxDB.
-pub(crate) async fn import_query(cx: &Context, request: &DefineRequest, text: &str) -> Result<DefineResponse> {
+pub(crate) async fn import_query(
+    cx: &Context,
+    request: &DefineRequest,
+    text: &str,
+) -> Result<DefineResponse> {
     let mut memory = cx.memory().await?;
     memory.grow(syntax::tree_bytes(text))?;
-    let Some(Statement::CreateContinuousQuery(mut query)) = syntax::parse(text, &Parameters::default())?.pop() else {
+    let Some(Statement::CreateContinuousQuery(mut query)) =
+        syntax::parse(text, &Parameters::default())?.pop()
+    else {
         return Err(Error::with(Code::InvalidMessage, "expected CREATE CONTINUOUS QUERY"));
     };
     query.database.clone_from(&request.database);
     rename(request, &mut query.into.target.database, &mut query.into.target.policy);
     let mut sources = Vec::new();
     collect_sources(&mut query.into.select, &mut sources);
-    let read = sources.into_iter().filter_map(|source| rename(request, &mut source.database, &mut source.policy));
+    let read =
+        sources.into_iter().filter_map(|source| rename(request, &mut source.database, &mut source.policy));
     let shortest_ns = read.map(|policy| policy.duration_ns).filter(|duration_ns| *duration_ns > 0).min();
 
     // CREATE would also store a query that can never run.
