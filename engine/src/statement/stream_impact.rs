@@ -48,16 +48,21 @@ impl Engine {
         let own = options.policies.list.iter().filter(|policy| policy.duration_ns.is_some());
         let names = own.map(|policy| policy.name.as_str());
         let cut = Vec::from_iter(names.filter(|name| options.policy_keep_minutes(name) > keep));
+        let mut notes = Vec::new();
         if !cut.is_empty() {
             let (keep, names) = (minutes_text(keep), cut.join(", "));
-            return Some(format!("KEEP also shortens these retention policies to {keep}: {names}"));
+            notes.push(format!("KEEP also shortens these retention policies to {keep}: {names}"));
         }
-        let untagged = options.policies.get(options.untagged_policy_name())?;
-        let minutes = minutes_text(untagged.minutes().filter(|minutes| *minutes < keep)?);
-        Some(format!(
-            "the retention policy {} still keeps its rows for {minutes}: change that with ALTER RETENTION POLICY in InfluxQL",
-            untagged.name
-        ))
+        if let Some(untagged) = options.policies.get(options.untagged_policy_name())
+            && let Some(minutes) = untagged.minutes().filter(|minutes| *minutes < keep)
+        {
+            notes.push(format!(
+                "the retention policy {} still keeps its rows for {}: change that with ALTER RETENTION POLICY in InfluxQL",
+                untagged.name,
+                minutes_text(minutes)
+            ));
+        }
+        (!notes.is_empty()).then(|| notes.join("; "))
     }
 
     fn short_keep_notes(&self, session: &Session) -> Vec<String> {

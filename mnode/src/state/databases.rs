@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Code, DatabaseChange, DatabaseId, DatabaseInfo, DatabaseOptions, DnodeId, Error, Result, VgroupId,
+    minutes_text,
 };
 
 use super::alerts::is_query_alert;
@@ -110,6 +111,10 @@ impl MnodeState {
         check_options(&options)?;
         if options == database.info.options {
             return Err(Error::of(Code::OptionsNotChanged));
+        }
+        // InfluxQL stores the policy with a rename, after it has looked for points.
+        if !changes.iter().any(|change| matches!(change, DatabaseChange::SetPolicy(_))) {
+            check_renamed_policy(database, &options)?;
         }
         if options.wal.retention_period_s == 0 {
             let refusal = Error::with(Code::WalRetentionZero, "the WAL is needed by these topics:")
@@ -230,7 +235,31 @@ fn check_options(options: &DatabaseOptions) -> Result<()> {
 }
 
 fn changed(options: &DatabaseOptions, changes: &[DatabaseChange]) -> DatabaseOptions {
-    let mut options = options.clone();
-    changes.iter().for_each(|change| change.apply(&mut options));
-    options
+    let mut after = options.clone();
+    changes.iter().for_each(|change| change.apply(&mut after));
+    // InfluxQL sets KEEP with a database's only policy. Those that were created since it looked raise KEEP again.
+    if let [DatabaseChange::KeepMinutes(_), DatabaseChange::SetPolicy(only), ..] = changes {
+        for other in options.policies.list.iter().filter(|other| other.name != only.name) {
+            DatabaseChange::SetPolicy(other.clone()).apply(&mut after);
+        }
+    }
+    after
+}
+
+/// A policy that only writes have begun follows KEEP. A rename must not merge its series into a shorter one.
+fn check_renamed_policy(database: &Database, after: &DatabaseOptions) -> Result<()> {
+    let (before, name) = (&database.info.options, after.untagged_policy_name());
+    let minutes = after.policy_keep_minutes(name);
+    if before.policies.get(name).is_some()
+        || minutes >= after.keep_minutes[2]
+        || database.stables.values().all(|stable| stable.schema.sole_policy().is_some())
+    {
+        return Ok(());
+    }
+    let duration = minutes_text(minutes);
+    let text =
+        format!("DEFAULT_POLICY would keep any points that were written to {name} for only {duration}");
+    Err(Error::text(Code::InvalidDatabaseOption, text).hint(format!(
+        "first define {name} with CREATE RETENTION POLICY in InfluxQL; the longer of the two durations then applies"
+    )))
 }

@@ -4,6 +4,7 @@ import itertools
 import re
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -139,6 +140,51 @@ def test_the_only_policy_follows_keep(new: Pair, sql: Sql) -> None:
     assert durations(new.tidemark) == {"autogen": "1200h0m0s"}
     # KEEP cannot go below three shard durations, but the policy can.
     run(new, "ALTER RETENTION POLICY autogen ON $d DURATION 2d")
+
+
+def test_shortening_the_only_policy_spares_one_that_is_created_meanwhile(http: str) -> None:
+    for _ in range(10):
+        server = Endpoint(http, f"policies_{next(_databases)}")
+        server.create()
+        server.write(aged(1))
+        texts = ["ALTER RETENTION POLICY autogen ON $d DURATION 30d", create("year", "52w")]
+        with ThreadPoolExecutor() as pool:
+            assert [answer.error for answer in pool.map(send, [server] * 2, texts)] == [None, None]
+        assert durations(server) == {"autogen": "720h0m0s", "year": "8736h0m0s"}
+        server.execute(f"DROP DATABASE {server.database}")
+
+
+def test_the_only_policy_spares_a_table_with_its_own_keep(new: Pair, sql: Sql) -> None:
+    name = new.tidemark.database
+    run(new, "CREATE DATABASE $d")
+    sql(f"CREATE STABLE {name}.s (ts TIMESTAMP, v INT) TAGS (t INT) KEEP 365d")
+    sql(f"INSERT INTO {name}.t USING {name}.s TAGS (1) VALUES (now - 100d, 100)")
+    new.write(aged(1, 100))
+    run(new, "ALTER RETENTION POLICY autogen ON $d DURATION 30d")
+    assert [ages(new.tidemark, source) for source in ["m", "s"]] == [[1], [100]]
+
+
+def test_a_rename_does_not_shorten_a_policy_that_a_write_began(new: Pair, sql: Sql) -> None:
+    server = new.tidemark
+    server.create()
+    server.write(aged(100), rp="year")
+    assert not send(server, "ALTER RETENTION POLICY autogen ON $d DURATION 7d").error
+    rename = f"ALTER DATABASE {server.database} DEFAULT_POLICY 'year'"
+    with pytest.raises(AssertionError, match="first define year with CREATE RETENTION POLICY"):
+        sql(rename)
+    assert not send(server, create("year", "7d")).error
+    sql(rename)
+    assert ages(server, "m") == [100]
+
+
+def test_a_new_default_policy_does_not_get_the_points_of_opentsdb(new: Pair) -> None:
+    server = new.tidemark
+    server.create()
+    for age, default in enumerate(["week", "month"]):
+        put = server.post(f"/opentsdb/v1/put/telnet/{server.database}", f"put t {NOW - age} 1 h=a")
+        assert put.status == 204, put.text
+        assert not send(server, create(default, "7d", "DEFAULT")).error
+    assert [len(server.query(f"SELECT * FROM {policy}.t").rows) for policy in ["autogen", "week"]] == [2, 0]
 
 
 def test_less_than_a_day_is_raised(new: Pair) -> None:

@@ -67,7 +67,12 @@ pub struct ChunkContext {
 impl ChunkContext {
     /// The value of `_rp`, which is empty for the untagged policy.
     fn policy(&self) -> &str {
-        stored_policy(&self.database.options, self.retention_policy.as_deref().unwrap_or_default())
+        match (self.retention_policy.as_deref(), self.protocol) {
+            (Some(name), _) => stored_policy(&self.database.options, name),
+            (None, "line" | "influxql") => stored_policy(&self.database.options, ""),
+            // Prometheus and OpenTSDB know no policies: a new default one must not split or shorten their series.
+            (None, _) => "",
+        }
     }
 
     /// The same for one measurement. If that [folds names](FoundStable::folds_names) and lacks the tag, its series go on as

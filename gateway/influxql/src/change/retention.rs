@@ -101,8 +101,10 @@ async fn changes(
     let (options, name) = (&database.options, policy.name.clone());
     let mut changes = Vec::new();
     if name == options.untagged_policy_name() {
-        // The duration of a database's only policy is its KEEP, so that SQL shows it and can change it.
+        // The duration of a database's only policy is its KEEP, so that SQL shows it and can change it. But KEEP would
+        // also shorten the tables that have their own.
         if let Some(asked) = policy.minutes().filter(|_| statement.duration_ns.is_some())
+            && (options.table_keeps.is_empty() || asked >= options.keep_minutes[2])
             && options.policies.list.iter().all(|stored| stored.name == name)
             && source::policies(cx, &database.name).await?.iter().all(|other| *other == name)
         {
