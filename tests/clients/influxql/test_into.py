@@ -73,6 +73,12 @@ STATEMENTS = """
 """
 
 
+@pytest.fixture
+def pair(pair: Pair) -> Pair:
+    pair.tidemark.create(POLICY)
+    return pair
+
+
 def warnings(answer):
     return " ".join(message["text"] for message in answer.body["results"][0].get("messages", []))
 
@@ -95,7 +101,8 @@ def test_points_and_their_types_are_the_judges(pair: Pair, subtests) -> None:
 def test_targets(pair: Pair) -> None:
     pair.write(POINTS)
     other = f"{pair.judge.database}_other"
-    Pair.create(Endpoint(pair.tidemark.address, other), Endpoint(pair.judge.address, other))
+    for server in (pair.tidemark, pair.judge):
+        Endpoint(server.address, other).create(POLICY)
     for text, params, target in [
         (f"SELECT * INTO {POLICY}.:MEASUREMENT FROM /.*/ GROUP BY *", {}, f"{POLICY}./.*/"),
         (f"SELECT * INTO {other}..:MEASUREMENT FROM mem, /c/ WHERE host != 'a' GROUP BY *", {}, f"{other}../.*/"),
@@ -108,6 +115,18 @@ def test_targets(pair: Pair) -> None:
         assert pair.query(f"SELECT v, n, s, max FROM {target} GROUP BY host, dc").rows
     assert pair.query(f"SELECT v INTO n FROM {other}..cpu", db="").error
     assert pair.query("SELECT * INTO autogen.:MEASUREMENT FROM absent./.*/").error
+
+
+def test_the_targets_policy_must_exist(pair: Pair) -> None:
+    pair.write(POINTS)
+    name = pair.judge.database
+    pair.query(f"DROP RETENTION POLICY {POLICY} ON {name}")
+    for policy in (name, POLICY):
+        error = pair.query(f"SELECT * INTO {policy}.cpu FROM cpu GROUP BY *").error
+        assert error.startswith(f"retention policy not found: {policy}"), error
+    assert [row[0] for row in pair.tidemark.query("SHOW RETENTION POLICIES").rows] == ["autogen"]
+    pair.tidemark.write(["other v=1 1"], rp="begun")
+    assert written(pair.tidemark.query("SELECT v INTO begun.mem FROM mem")) == 7
 
 
 def test_a_get_writes_and_warns(pair: Pair) -> None:

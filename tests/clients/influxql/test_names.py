@@ -72,6 +72,7 @@ def test_a_field_of_another_measurement(pair):
 
 def test_a_copy_without_its_tags_changes_no_other_policy(pair):
     pair.write(tagged(NEW), precision="s")
+    pair.tidemark.create(POLICY)
     pair.query(f"SELECT * INTO {POLICY}.m FROM m")
     for source in ["m", f"{POLICY}.m"]:
         compare(pair, source, "time > 0")
@@ -134,6 +135,7 @@ def test_deleting_by_the_tag_needs_no_read(pair, sql):
 
 
 def test_each_policy_has_its_own_fields(pair):
+    pair.tidemark.create(POLICY)
     pair.write([f'{name},h=a value={at},state="on" {NEW + at}' for name in "ab" for at in range(4)], precision="s")
     pair.write([f"b,h=b other=1 {NEW + 9}", f"c,h=a value=1 {NEW}"], precision="s")
     for _ in range(3):

@@ -46,6 +46,10 @@ pub(crate) fn write<'a>(cx: &'a Context, into: &'a SelectInto) -> BoxFuture<'a, 
             partial: true,
             errors_max: 1,
         };
+        // A write would begin the policy, and so hide a slip such as `db.measurement` for `db..measurement`.
+        if let Some(policy) = &options.retention_policy {
+            source::require_policy(cx, &database.name, policy).await?;
+        }
         let (sender, portions) = mpsc::channel(1);
         let (mut killed, mut tally) = (cx.list_statement(), Tally::default());
         // Only reading is cancelled. A write that has begun is completed, so that the count is right.

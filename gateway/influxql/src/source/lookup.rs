@@ -48,11 +48,7 @@ pub(crate) fn measurements<'a>(
                 && checked.insert((database, policy.clone()))
                 && !has_series(cx, database, policy, &found).await?
             {
-                return Err(Error::text(
-                    Code::InvalidParameters,
-                    format!("retention policy not found: {name}"),
-                )
-                .hint("create it with CREATE RETENTION POLICY; SHOW RETENTION POLICIES lists the others"));
+                return Err(policy_not_found(&name));
             }
             let copy = if is_select { index } else { 0 };
             for measurement in found {
@@ -239,6 +235,20 @@ fn database_error(error: Error, database: &str) -> Error {
         return error;
     }
     Error::text(Code::DatabaseNotExist, format!("database not found: {database}")).hint(error.help())
+}
+
+/// Fails if the policy was neither created nor begun by a write.
+pub(crate) async fn require_policy(cx: &Context, database: &str, policy: &str) -> Result<()> {
+    let policy = stored_in(cx, database, policy);
+    match unstored(cx, database, &policy) {
+        Some(name) if !has_series(cx, database, &policy, &[]).await? => Err(policy_not_found(&name)),
+        _ => Ok(()),
+    }
+}
+
+fn policy_not_found(name: &str) -> Error {
+    Error::text(Code::InvalidParameters, format!("retention policy not found: {name}"))
+        .hint("create it with CREATE RETENTION POLICY; SHOW RETENTION POLICIES lists the others")
 }
 
 /// Whether a series of the database has the policy. `likely` are searched first.

@@ -33,7 +33,7 @@ mod tree;
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
 pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
-pub(crate) use lookup::{check_count, measurements, writable};
+pub(crate) use lookup::{check_count, measurements, require_policy, writable};
 pub(crate) use measurement::{Measurement, Purpose};
 pub(crate) use points::points;
 pub(crate) use policy::{has_points, in_stored_policy, listed_policies, policies, stored_policies};
