@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use ingest::points::is_series_name;
 use mnode::StableChange;
-use model::{Code, ColumnDef, Error, Result, StableInfo};
+use model::{Code, ColumnDef, DatabaseOptions, Error, POLICY_TAG, Result, StableInfo};
 use query::ast::{self, AlterTable, ObjectName};
 use query::literal::{LiteralContext, parse_tag};
 use routing::MetadataChange;
@@ -59,8 +59,9 @@ impl Engine {
             );
             match found {
                 Some(Found::Stable { .. }) if sets_only_keep => Ok(()),
-                Some(Found::Stable { stable, .. }) => {
-                    if matches!(change, AlterTable::RenameTag { .. } | AlterTable::DropTag(_)) {
+                Some(Found::Stable { database: info, stable }) => {
+                    if let AlterTable::RenameTag { name: tag, .. } | AlterTable::DropTag(tag) = &change {
+                        check_tag_removal(&info.options, &stable, tag)?;
                         self.mark_retagged(session, database, &stable, None).await?;
                     }
                     let (database, name, change) =
@@ -167,6 +168,17 @@ pub(crate) fn no_tags() -> Error {
 pub(crate) fn find_tag<'a>(stable: &'a StableInfo, name: &str) -> Result<(usize, &'a ColumnDef)> {
     let missing = || Error::with(Code::InvalidAlter, name).hint(format!("{} has no such tag", stable.name));
     stable.schema.tag(name).ok_or_else(missing)
+}
+
+/// Without `_rp`, the children of longer retention policies would expire with the untagged policy.
+fn check_tag_removal(options: &DatabaseOptions, stable: &StableInfo, tag: &str) -> Result<()> {
+    let keep = |policy| options.inherited_keep_minutes(Some(stable.uid), policy);
+    if tag != POLICY_TAG || keep(Some("")) >= keep(None) {
+        return Ok(());
+    }
+    let text = format!("the tag {POLICY_TAG} keeps the rows of longer retention policies from expiring");
+    Err(Error::text(Code::InvalidAlter, text)
+        .hint("first give all rows one duration with ALTER STABLE .. KEEP"))
 }
 
 fn stable_change(change: ast::AlterTable) -> Result<StableChange> {

@@ -177,6 +177,19 @@ def test_a_rename_does_not_shorten_a_policy_that_a_write_began(new: Pair, sql: S
     assert ages(server, "m") == [100]
 
 
+def test_the_policy_tag_stays_while_rows_depend_on_it(new: Pair, sql: Sql) -> None:
+    server = new.tidemark
+    run(new, "CREATE DATABASE $d WITH DURATION 7d", create("year", "52w"))
+    server.write(aged(100), rp="year")
+    table = f"{server.database}.m"
+    for change in ["DROP TAG `_rp`", "RENAME TAG `_rp` policy"]:
+        with pytest.raises(AssertionError, match="longer retention policies"):
+            sql(f"ALTER STABLE {table} {change}")
+    sql(f"ALTER STABLE {table} KEEP 364d")
+    sql(f"ALTER STABLE {table} RENAME TAG `_rp` policy")
+    assert ages(server, "m") == [100]
+
+
 def test_a_new_default_policy_does_not_get_the_points_of_opentsdb(new: Pair) -> None:
     server = new.tidemark
     server.create()
