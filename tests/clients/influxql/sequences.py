@@ -262,7 +262,11 @@ def changed_type(random: Random, database: str, today: int) -> Iterator[Step]:
         columns = "mean(x) AS x, max(v) AS v INTO rollup.m"
         yield Statement("rollup", f"SELECT {columns} FROM m WHERE {parts[0].range} GROUP BY time(2h), host")
     else:
-        yield from load(random, database, writes)
+        steps = list(load(random, database, writes))
+        yield from steps
+        # As its manual says, the import stores old booleans as 1 and 0 if the field is a number now.
+        if isinstance(steps[-1], Import) and types[0] == "boolean" and types[1] != "string":
+            parts, types = [parts[1]] * 2, [types[1]] * 2
     for _ in range(25):
         part, own = random.choice(list(zip(parts, types, strict=True)))
         column, call, condition = map(random.choice, USES[own])
