@@ -255,7 +255,10 @@ def changed_type(random: Random, database: str, today: int) -> Iterator[Step]:
         writes.append(Write([f"m,host={host} v={random.randint(0, 99)} {time}" for host, time in points], part.policy))
         lines = [f"m,host={host} x={random.choice(VALUES[own])} {time}" for host, time in points]
         writes.append(Write(lines, part.policy, may_fail=part != parts[0]))
+    # The manual lists two differences of `fill(linear)`: fractions in a widened column, and none while all means are whole.
+    fills = {"integer": ["0"], "float": ["0", "linear"]}
     if types == ["integer", "float"] and parts[1].policy == "rollup":
+        fills["float"] = ["0"]
         # The usual way to get there.
         parts[1] = Part("rollup", parts[0].start)
         yield from load(random, database, writes[:2])
@@ -273,8 +276,7 @@ def changed_type(random: Random, database: str, today: int) -> Iterator[Step]:
         source, tags = f"FROM {part.policy}.m WHERE {part.range}", random.choice(["", " GROUP BY host"])
         # The series of a rollup have the same times, so they are not merged.
         tags = " GROUP BY host" if part.start == parts[0].start and part != parts[0] else tags
-        # Between integers of a widened column, `fill(linear)` gives fractions. The manual lists that difference.
-        fill = random.choice(["null", "none", "previous", *{"integer": ["0"], "float": ["0", "linear"]}.get(own, [])])
+        fill = random.choice(["null", "none", "previous", *fills.get(own, [])])
         forms = {
             "column": f"SELECT {column} {source}{tags}",
             "total": f"SELECT {call} {source}{tags}",
