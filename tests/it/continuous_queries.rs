@@ -144,6 +144,26 @@ async fn rollups_follow_the_clock_and_an_outage_is_reported_after_restarts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_daily_sum_over_a_policy_of_one_day_is_complete() {
+    let server = Server::start_on_held_clock();
+    execute(
+        &server,
+        "CREATE DATABASE d WITH DURATION 1d; CREATE RETENTION POLICY year ON d DURATION 52w REPLICATION 1",
+    );
+    let start_s = now_s().next_multiple_of(86_400);
+    server.advance(Duration::from_secs(start_s + 60 - now_s()));
+    write(&server, (0..24).map(|hour| format!("m v=1 {}", start_s + hour * 3_600)));
+    execute(
+        &server,
+        "CREATE CONTINUOUS QUERY daily ON d BEGIN SELECT sum(v) INTO year.m FROM m GROUP BY time(1d) END",
+    );
+    server.advance(24 * HOUR);
+    wait_for("the rollup is written", || async { !rows(&server, "SELECT sum FROM year.m").is_empty() }).await;
+    assert_eq!(rows(&server, "SELECT sum FROM year.m"), [json!([start_s, 24])]);
+    assert_eq!(rows(&server, "SELECT count(v) FROM m"), [json!([0, 23])]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_runs_a_query_once_and_goes_on_after_a_failover() {
     let mut cluster = Cluster::start_at_previous_level().await;
     let leader = cluster.leader(1).await;

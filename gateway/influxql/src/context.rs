@@ -11,6 +11,7 @@ use model::{Code, DatabaseInfo, Error, Result, Zone};
 use parking_lot::Mutex;
 use query::ast::Statement;
 use query::memory::Reservation;
+use query::source::{ScanBounds, TimeRange};
 
 use crate::scalar::{MatchTime, Regex, Regexes};
 use crate::syntax::ast;
@@ -34,6 +35,8 @@ pub(crate) struct Context {
     pub policy: Option<String>,
     /// The value of `now()` in all statements.
     pub now_ns: i64,
+    /// Whether queries also read the rows that KEEP hides until they are deleted. Grants on tables do not suffice for that.
+    pub reads_expired: bool,
     pub match_time: Arc<MatchTime>,
     /// By their text, because a condition is resolved again for each measurement.
     regexes: Mutex<BTreeMap<String, Regex>>,
@@ -57,6 +60,7 @@ impl Context {
             session,
             database: None,
             policy: None,
+            reads_expired: false,
             match_time: Arc::default(),
             regexes: Mutex::default(),
             regex_memory,
@@ -96,10 +100,16 @@ impl Context {
     pub fn execute(&self, statement: Statement, zone: Zone) -> BoxFuture<'_, Result<Outcome>> {
         Box::pin(async move {
             let cx = self.engine.context(None, zone);
-            if self.is_listed.load(Ordering::Relaxed) {
-                return self.engine.execute_parsed(&self.session, &cx, statement).await;
+            match statement {
+                Statement::Query(query) if self.reads_expired => {
+                    let bounds = Some(Arc::new(ScanBounds::within(TimeRange::ALL)));
+                    self.engine.select_within(&self.session, &cx, *query, bounds).await.map(Outcome::Rows)
+                }
+                _ if self.is_listed.load(Ordering::Relaxed) => {
+                    self.engine.execute_parsed(&self.session, &cx, statement).await
+                }
+                _ => self.engine.execute_listed(&self.session, &cx, &self.description, statement).await,
             }
-            self.engine.execute_listed(&self.session, &cx, &self.description, statement).await
         })
     }
 

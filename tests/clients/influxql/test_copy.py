@@ -371,21 +371,6 @@ def test_a_gap_is_not_filled_from_points_that_have_expired(source, target, copy)
     assert oldest <= start <= time.time_ns() - 2 * DAY + HOUR and not target.query(fill).error
 
 
-def test_a_policy_that_is_too_short_for_a_continuous_query_is_reported(source, target, copy):
-    name = source.database
-    create = f"CREATE CONTINUOUS QUERY daily ON {name} BEGIN SELECT sum(v) INTO year.m FROM m GROUP BY time(1d) END"
-    source.write([f"m v=1 {time.time_ns() - DAY + HOUR // 2}"])
-    source.execute(f"ALTER RETENTION POLICY autogen ON {name} DURATION 1d SHARD DURATION 1h")
-    source.execute(create)
-    remedy = f"ALTER RETENTION POLICY autogen ON {name} DURATION 2d"
-    report = copy()
-    assert report.count(remedy) == 1
-    target.execute(*printed(report, "ALTER"))
-    assert remedy in target.query(create).text
-    target.execute(remedy)
-    assert "messages" not in target.query(create).text
-
-
 def test_a_continuous_query_is_created_only_after_all_points(source, target, copy):
     source.write(f"m v=1 {START + day * DAY}" for day in range(60))
     select = "SELECT sum(v) INTO year.m FROM m GROUP BY time(1d)"

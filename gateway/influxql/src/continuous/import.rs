@@ -1,9 +1,9 @@
 //! Creates one of InfluxDB's continuous queries, after the points are copied.
 
-use model::{Code, Error, Result, RetentionPolicy};
+use model::{Code, Error, Result};
 use proto::influx::{DefineRequest, DefineResponse, Policy};
 
-use super::statement::{collect_sources, create, warn_if_short};
+use super::statement::{collect_sources, create};
 use super::timing::Timing;
 use crate::context::Context;
 use crate::syntax::ast::Statement;
@@ -28,17 +28,11 @@ pub(crate) async fn import_query(
     collect_sources(&mut query.into.select, &mut sources);
     let read =
         sources.into_iter().filter_map(|source| rename(request, &mut source.database, &mut source.policy));
-    let expiring = Vec::from_iter(read.filter(|policy| policy.duration_ns > 0));
-    let shortest_ns = expiring.iter().map(|policy| policy.duration_ns).min();
+    let shortest_ns = read.map(|policy| policy.duration_ns).filter(|duration_ns| *duration_ns > 0).min();
 
     // CREATE would also store a query that can never run.
     let timing = Timing::of(&query)?;
     create(cx, &query).await?;
-    // A full policy gets its duration only later, from the user.
-    for policy in expiring {
-        let minutes = (policy.duration_ns.unsigned_abs() / 60_000_000_000).max(RetentionPolicy::MINUTES_MIN);
-        warn_if_short(cx, &timing, &request.database, &policy.name, minutes);
-    }
 
     // Until this database was created, InfluxDB got all points.
     let moved_ns = cx.database_info(&request.database)?.create_time_ns;

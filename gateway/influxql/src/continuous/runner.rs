@@ -252,6 +252,8 @@ async fn write(engine: Arc<Engine>, query: Arc<ContinuousQuery>, range: Range<i6
     let statement = stored::parse(&query.text)?.into.between(range.start, range.end);
     let (queue, _receiver) = engine.result_queue();
     let mut cx = Context::new(engine, session, queue).await?;
+    // If an interval is as long as the policy, its first points have just expired. InfluxDB still reads them.
+    cx.reads_expired = true;
     cx.describe(format!("/* InfluxQL continuous query */ {statement}"));
     into::write(&cx, &statement).await
 }

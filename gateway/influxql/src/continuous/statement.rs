@@ -1,6 +1,5 @@
 //! CREATE and DROP CONTINUOUS QUERY.
 
-use ingest::stored_policy;
 use mnode::ContinuousChange;
 use model::{Code, Error, Feature, Result};
 use routing::MetadataChange;
@@ -9,7 +8,6 @@ use super::stored;
 use super::timing::Timing;
 use crate::context::Context;
 use crate::source::{self, Purpose};
-use crate::syntax::Name;
 use crate::syntax::ast::{ContinuousQuery, Measurement, MeasurementName, Select, Source};
 
 /// Stores the query with the database and the policy of each name. As in InfluxDB, that succeeds even if it can never run.
@@ -28,36 +26,15 @@ pub(crate) async fn create(cx: &Context, query: &ContinuousQuery) -> Result<()> 
     (target.database, target.policy) = (written.database, written.policy);
     let mut sources = Vec::new();
     collect_sources(&mut qualified.into.select, &mut sources);
-    let mut read = Vec::new();
     for source in sources {
         qualify(cx, &query.database, source, Purpose::Show).await?;
-        read.extend(source.database.clone().zip(source.policy.clone()));
     }
     let text = qualified.to_string();
-    match Timing::of(&*stored::parse(&text)?) {
-        Ok(timing) => {
-            for (database, policy) in &read {
-                let options = &cx.database_info(database)?.options;
-                let minutes = options.policy_keep_minutes(stored_policy(options, policy));
-                warn_if_short(cx, &timing, database, policy, minutes);
-            }
-        }
-        Err(error) => cx.warn(format!("the continuous query cannot run: {}", gateway_http::describe(&error))),
+    if let Err(error) = Timing::of(&*stored::parse(&text)?) {
+        cx.warn(format!("the continuous query cannot run: {}", gateway_http::describe(&error)));
     }
     change(cx, ContinuousChange::Create { database: query.database.clone(), name: query.name.clone(), text })
         .await
-}
-
-/// InfluxDB shows expired points until it deletes their shard, so a query there can reach back the policy's whole duration.
-pub(super) fn warn_if_short(cx: &Context, timing: &Timing, database: &str, policy: &str, minutes: u64) {
-    if minutes <= timing.needed_minutes() {
-        let (database, policy, days) =
-            (Name(database), Name(policy), timing.needed_minutes() / (24 * 60) + 1);
-        cx.warn(format!(
-            "with its duration, retention policy {policy} hides points that the continuous query still reads, which makes \
-             results wrong; keep them longer, with ALTER RETENTION POLICY {policy} ON {database} DURATION {days}d"
-        ));
-    }
 }
 
 pub(crate) async fn drop_query(cx: &Context, database: &str, name: &str) -> Result<()> {

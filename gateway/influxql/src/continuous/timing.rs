@@ -68,11 +68,6 @@ impl Timing {
         first.map_or(all.start, |first| first.max(all.start))..all.end
     }
 
-    /// How long points must last for a run to find them all. The extra hour is for a late run, or a day of 25 hours.
-    pub const fn needed_minutes(&self) -> u64 {
-        self.span.unsigned_abs() / 60_000_000_000 + 60
-    }
-
     /// The start of the interval that has `time_ns`.
     pub fn interval_start(&self, time_ns: i64) -> i64 {
         self.floor(time_ns, self.interval)
