@@ -1,11 +1,12 @@
 //! Compares the keys and the schedule with a model that looks back through all runs.
 
+use change_tasks::{Period, Schedule};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::super::schedule::Schedule;
 use super::*;
 
+const NS_PER_MS: i64 = 1_000_000;
 const EVERY_MS: i64 = 1_000;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -28,7 +29,8 @@ fn due_since(runs: &[Past], key: &str, duration_ms: i64) -> Option<i64> {
 fn check(seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     let duration_ms: i64 = rng.random_range(0..5_i64) * EVERY_MS;
-    let start = |waiting| (Keys::new(duration_ms.unsigned_abs(), waiting), Schedule::new(1_000, 0));
+    let start =
+        |waiting| (Keys::new(duration_ms.unsigned_abs(), waiting), Schedule::new(Period::new(1_000, 0)));
     let (mut keys, mut schedule) = start(BTreeMap::new());
     // The start of each stored alarm, and the keys whose alarms a user has cleared since the last run.
     let (mut alarms, mut cleared) = (BTreeMap::<String, i64>::new(), BTreeSet::<String>::new());
@@ -42,7 +44,7 @@ fn check(seed: u64) {
                 (time_ms, follows) = (time_ms + 60 * EVERY_MS, false);
             }
             1 => {
-                schedule.note_run(time_ms, None);
+                schedule.note_run(time_ms * NS_PER_MS, None);
                 follows = false;
                 continue;
             }
@@ -54,7 +56,8 @@ fn check(seed: u64) {
         }
         let names = NAMES.into_iter().filter(|_| rng.random_bool(0.8));
         let returned = BTreeMap::from_iter(names.map(|name| (name.to_owned(), ())));
-        let run = Run { time_ms, passed_ms: schedule.note_run(time_ms, Some(1)) };
+        let run =
+            Run { time_ms, passed_ms: schedule.note_run(time_ms * NS_PER_MS, Some(NS_PER_MS)) / NS_PER_MS };
         // With CLEAR WHEN, only some of the other keys clear.
         let clearing = Vec::from_iter(NAMES.into_iter().filter(|_| seed < 200 || rng.random_bool(0.3)));
         let held = Vec::from_iter(NAMES.into_iter().filter(|key| {
