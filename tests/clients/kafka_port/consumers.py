@@ -29,7 +29,7 @@ class Message(NamedTuple):
 class Member:
     """A member of a group that reads in the background. On exit, it commits and leaves as its client does.
 
-    Unless it is `patient`, KafkaJS has shorter waits than by default.
+    Unless it is `patient`, KafkaJS has shorter waits than by default, and kcat exits when it has no connection left.
     """
 
     def __init__(
@@ -84,7 +84,8 @@ class Member:
         return {"auto_offset_reset": "earliest"} if self.earliest else {}
 
     def _kcat(self) -> None:
-        self._follow(self.broker.start_kcat("-u", "-J", "-G", self.group, self.topic, **self._start_position()))
+        flags = ["-u", "-J", *(["-E"] if self.patient else [])]
+        self._follow(self.broker.start_kcat(*flags, "-G", self.group, self.topic, **self._start_position()))
 
     def _kafkajs(self) -> None:
         start = "earliest" if self.earliest else "latest"

@@ -56,7 +56,11 @@ def test_killing_a_leader_loses_no_row_and_no_commit(cluster: Cluster) -> None:
 
     with contextlib.ExitStack() as stack:
         stack.callback(committer.close)
-        members = [stack.enter_context(Member(c, cluster.broker, ovens.name, c, earliest=True)) for c in CLIENTS]
+        # kcat connects only when it must, so a restarted node can still count as down when the next one stops.
+        members = [
+            stack.enter_context(Member(c, cluster.broker, ovens.name, c, earliest=True, patient=c == "kcat"))
+            for c in CLIENTS
+        ]
         write()
         await_delivery()
         for offset, choose in [(3, data_leader), (7, lambda: cluster.leader(MNODE))]:
