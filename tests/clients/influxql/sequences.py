@@ -255,7 +255,7 @@ def changed_type(random: Random, database: str, today: int) -> Iterator[Step]:
         writes.append(Write([f"m,host={host} v={random.randint(0, 99)} {time}" for host, time in points], part.policy))
         lines = [f"m,host={host} x={random.choice(VALUES[own])} {time}" for host, time in points]
         writes.append(Write(lines, part.policy, may_fail=part != parts[0]))
-    # The manual lists two differences of `fill(linear)`: fractions in a widened column, and none while all means are whole.
+    # As the manual says, `fill(linear)` gives fractions in a widened column, and none while all means are whole.
     fills = {"integer": ["0"], "float": ["0", "linear"]}
     if types == ["integer", "float"] and parts[1].policy == "rollup":
         fills["float"] = ["0"]

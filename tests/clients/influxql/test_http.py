@@ -99,7 +99,6 @@ def test_bound_parameters_stay_values(pair: Pair) -> None:
 
 
 def test_what_is_missing_is_refused_by_name(pair: Pair) -> None:
-    name = pair.tidemark.database
     for text, word in [
         ("SELECT v FROM (SELECT v INTO copy FROM m)", "into"),
         ("CREATE USER ann WITH PASSWORD 'Secret-123'", "user"),
