@@ -5,25 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Code, Error, Result};
-use s3::{Location, S3Options, SettingsError, TimeLimits};
+use s3::{Location, S3Options, SettingsError};
 
 use crate::store::Store;
 use crate::store::bucket::Bucket;
 use crate::store::directory::Directory;
 
-const LIMITS: TimeLimits = TimeLimits {
-    // Several objects are in flight at once, so the library's 30 s would fail on a slow link.
-    request: Duration::from_secs(120),
-    // Below the time for which a lock lasts without being renewed.
-    retries: Duration::from_secs(240),
-};
+/// How long a request may make no progress. It is below the time for which a lock lasts without being renewed.
+const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The store for a path, a `file://` URL or an `s3://` URL.
 pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn Store>> {
     let invalid = |problem: &str| Error::with(Code::BackupDestination, problem);
     match Location::parse(destination).map_err(|problem| invalid(&problem))? {
         Location::Bucket { bucket, prefix, url } => {
-            let client = s3::client(&bucket, options, LIMITS).map_err(|error| match error {
+            let client = s3::client(&bucket, options, TIMEOUT).map_err(|error| match error {
                 SettingsError::NoCredentials => invalid("no S3 credentials").hint(
                     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-instance-credentials on AWS",
                 ),

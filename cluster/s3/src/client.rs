@@ -14,13 +14,12 @@ use object_store::signer::Signer as _;
 use object_store::{ClientOptions, ObjectStore, ObjectStoreExt as _, PutPayload, Result};
 use tokio::sync::OnceCell;
 
+use crate::failure::{Failure, Kind};
 use crate::transport::Connector;
 
 const PARALLEL_DELETES: usize = 16;
 /// It outlasts the retries.
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
-/// How much of a response an error quotes.
-const QUOTED_CHARS_MAX: usize = 512;
 
 /// An object store, with its own ways to write and to delete.
 #[async_trait]
@@ -77,11 +76,8 @@ impl Client {
         if status.is_success() || status == StatusCode::NOT_FOUND {
             return Ok(());
         }
-        // The rest of the response can repeat the signed URL, which has the session token.
         let body = response.into_body().bytes().await.unwrap_or_default();
-        let body = String::from_utf8_lossy(&body);
-        let cause = body.split_inclusive("</Message>").next().unwrap_or_default();
-        Err(failure(format!("DELETE of {path} was answered with {status}: {cause:.QUOTED_CHARS_MAX$}")))
+        Err(failure(format!("DELETE of {path}: {}", Failure::of_response(Kind::Permanent, status, &body))))
     }
 }
 
@@ -120,18 +116,6 @@ impl Objects for Client {
         self.lacks_bulk_delete.store(true, Ordering::Relaxed);
         Ok(())
     }
-}
-
-/// The text of an error with its root cause. The outer messages do not say why a connection failed.
-#[must_use]
-pub fn explain(error: &object_store::Error) -> String {
-    let causes = std::iter::successors(Some::<&dyn std::error::Error>(error), |&cause| cause.source());
-    let root = causes.last().map(ToString::to_string).unwrap_or_default();
-    let mut text = error.to_string();
-    if !text.contains(&root) {
-        text.extend([": ", &root]);
-    }
-    text
 }
 
 fn failure(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> object_store::Error {

@@ -4,12 +4,16 @@
 //! feature.
 
 mod client;
+mod failure;
 mod location;
+#[cfg(test)]
+mod retry_tests;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod transport;
 
-pub use client::{Client, Objects, explain};
+pub use client::{Client, Objects};
+pub use failure::{explain, is_outage};
 pub use location::Location;
-pub use settings::{S3Options, SettingsError, TimeLimits, check_endpoint, client};
+pub use settings::{S3Options, SettingsError, check_endpoint, client};

@@ -7,14 +7,11 @@ use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::client::{HttpConnector, ReqwestConnector};
-use object_store::{ClientOptions, RetryConfig};
+use object_store::{Certificate, ClientOptions};
 use url::Url;
 
 use crate::client::Client;
-use crate::transport::Connector;
-
-/// The library's retries, which also resume a download. They end once those of `transport` have run out.
-pub(crate) const RETRIES_MAX: usize = 7;
+use crate::transport::{Connector, RESUMPTIONS};
 
 /// How to reach a bucket.
 #[derive(Clone, Default)]
@@ -32,15 +29,6 @@ impl fmt::Debug for S3Options {
         // The values include the secret key.
         f.debug_struct("S3Options").field("variables", &self.variables.keys()).finish_non_exhaustive()
     }
-}
-
-/// How long the client waits.
-#[derive(Clone, Copy, Debug)]
-pub struct TimeLimits {
-    /// For one request, with its response.
-    pub request: Duration,
-    /// How long a request is repeated while the store is overloaded or the network is down.
-    pub retries: Duration,
 }
 
 /// Why there is no client.
@@ -61,26 +49,26 @@ type Result<T> = std::result::Result<T, SettingsError>;
 
 const CHECK_VARIABLES: &str = "check the AWS_* environment variables";
 
-/// Checks the options and returns a client for `bucket`. Makes no request.
+/// Checks the options and returns a client for `bucket`. Makes no request. A request fails once it has made no progress
+/// for `timeout`.
 ///
 /// # Errors
 /// If credentials are missing or a setting is malformed.
-pub fn client(bucket: &str, options: &S3Options, limits: TimeLimits) -> Result<Client> {
-    client_over(Arc::new(ReqwestConnector::default()), bucket, options, limits)
+pub fn client(bucket: &str, options: &S3Options, timeout: Duration) -> Result<Client> {
+    client_over(Arc::new(ReqwestConnector::default()), bucket, options, timeout)
 }
 
 pub(crate) fn client_over(
     connector: Arc<dyn HttpConnector>,
     bucket: &str,
     options: &S3Options,
-    limits: TimeLimits,
+    timeout: Duration,
 ) -> Result<Client> {
-    let mut client_options = ClientOptions::new().with_timeout(limits.request);
-    let mut builder = AmazonS3Builder::new().with_retry(RetryConfig {
-        max_retries: RETRIES_MAX,
-        retry_timeout: limits.retries,
-        ..RetryConfig::default()
-    });
+    let mut client_options = ClientOptions::new().with_timeout_disabled();
+    for certificate in ca_bundle(&options.variables)? {
+        client_options = client_options.with_root_certificate(certificate);
+    }
+    let mut builder = AmazonS3Builder::new().with_retry(RESUMPTIONS);
     for (key, value) in settings(&options.variables)? {
         match key {
             Key::Client(key) => client_options = client_options.with_config(key, value),
@@ -103,7 +91,7 @@ pub(crate) fn client_over(
         builder = builder.with_config(Key::S3Endpoint, url.as_str().trim_end_matches('/'));
     }
     let builder = builder.with_bucket_name(bucket).with_client_options(client_options.clone());
-    Client::new(builder, Connector { inner: connector, patience: limits.retries }, client_options)
+    Client::new(builder, Connector { inner: connector, timeout }, client_options)
         .map_err(|cause| invalid(&cause.to_string(), CHECK_VARIABLES))
 }
 
@@ -125,6 +113,20 @@ fn settings(variables: &BTreeMap<String, String>) -> Result<Vec<(Key, &str)>> {
         settings.push((key, value.trim()));
     }
     Ok(settings)
+}
+
+/// The certificates that `AWS_CA_BUNDLE` adds to those of the system. The library does not know that variable.
+fn ca_bundle(variables: &BTreeMap<String, String>) -> Result<Vec<Certificate>> {
+    let Some(path) = variables.get("AWS_CA_BUNDLE").filter(|path| !path.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let unusable = |problem: &str| {
+        let hint = "set AWS_CA_BUNDLE to a readable file of PEM certificates";
+        invalid(&format!("cannot use AWS_CA_BUNDLE: {problem}: file={path}"), hint)
+    };
+    let pem = std::fs::read(path).map_err(|cause| unusable(&cause.to_string()))?;
+    let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
+    certificates.ok_or_else(|| unusable("it has no valid certificate"))
 }
 
 /// Checks a value for [`S3Options::endpoint`].

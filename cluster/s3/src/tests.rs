@@ -10,12 +10,11 @@ use object_store::{ClientOptions, PutPayload};
 use tokio::time::Instant;
 
 use super::*;
-use crate::settings::{RETRIES_MAX, client_over};
+use crate::settings::client_over;
 
-const LIMITS: TimeLimits =
-    TimeLimits { request: Duration::from_secs(120), retries: Duration::from_secs(240) };
+const TIMEOUT: Duration = Duration::from_secs(240);
 
-fn options(variables: &[(&str, &str)]) -> S3Options {
+pub(crate) fn options(variables: &[(&str, &str)]) -> S3Options {
     let base = [
         ("AWS_ACCESS_KEY_ID", "test"),
         ("AWS_SECRET_ACCESS_KEY", "test"),
@@ -35,8 +34,10 @@ fn bad_settings_are_refused_before_any_request() {
         ("AWS_ENDPOINT_URL", "127.0.0.1:1", "malformed S3 endpoint"),
         ("AWS_ENDPOINT_URL_S3", "http://user:secret@127.0.0.1:1", "malformed S3 endpoint"),
         ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "perhaps", "perhaps"),
+        ("AWS_CA_BUNDLE", "missing.pem", "cannot use AWS_CA_BUNDLE"),
+        ("AWS_CA_BUNDLE", "Cargo.toml", "no valid certificate"),
     ] {
-        let error = client("b", &options(&[(name, value)]), LIMITS).err().unwrap();
+        let error = client("b", &options(&[(name, value)]), TIMEOUT).err().unwrap();
         assert!(format!("{error:?}").contains(expected), "{name}: {error:?}");
     }
 }
@@ -44,7 +45,7 @@ fn bad_settings_are_refused_before_any_request() {
 #[test]
 fn surrounding_whitespace_and_unknown_variables_are_ignored() {
     let options = options(&[("AWS_ACCESS_KEY_ID", "test\r"), ("AWS_PAGER", "less -R"), ("AWS_REGION", "")]);
-    assert_eq!(client("b", &options, LIMITS).unwrap().store().to_string(), "AmazonS3(b)");
+    assert_eq!(client("b", &options, TIMEOUT).unwrap().store().to_string(), "AmazonS3(b)");
 }
 
 /// A store without a network. It answers with the status that `script` gives for a request and the time, or not at all.
@@ -59,7 +60,7 @@ struct Scripted {
 impl Scripted {
     fn start(script: fn(&str, Duration) -> Option<u16>) -> (Self, Client) {
         let store = Self { script, began: Instant::now(), requests: Arc::default() };
-        (store.clone(), client_over(Arc::new(store), "b", &options(&[]), LIMITS).unwrap())
+        (store.clone(), client_over(Arc::new(store), "b", &options(&[]), TIMEOUT).unwrap())
     }
 
     fn take(&self) -> Vec<String> {
@@ -122,7 +123,7 @@ async fn a_busy_or_lost_store_is_tried_for_minutes_and_an_unknown_one_is_not() {
 
     let (store, client) = Scripted::start(|_, _| None);
     write(&client, "1").await.unwrap_err();
-    assert_eq!(store.take().len(), 2 * (RETRIES_MAX + 1));
+    assert!(store.began.elapsed() < TIMEOUT / 10);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::{Code, Connection};
 
-use super::faults::fail_and_recover;
+use super::faults::{SHORT_TIMEOUT, fail_and_recover};
 use super::rows::{self, DAYS, assert_whole, files, stubs};
 use super::site::{assert_undamaged, await_sweep, failure, scrub, total, vgroup};
 use super::store::{EAGER_SWEEPS, Settings, Store, key_of};
@@ -52,7 +52,8 @@ async fn await_repair(cluster: &mut Cluster, db: &Connection, lost: &[PathBuf]) 
 }
 
 pub async fn replicas_move_without_downloads_and_outlast_faults(store: Store) {
-    let (mut cluster, db) = start(&store, EAGER_SWEEPS, "").await;
+    let settings = [EAGER_SWEEPS, [SHORT_TIMEOUT].as_slice()].concat();
+    let (mut cluster, db) = start(&store, &settings, "").await;
     let (parts, vgroup) = (store.parts(), vgroup(&db).await);
     let target = cluster.leader(vgroup as u32).await % 3 + 1;
     query(&db, &format!("REDISTRIBUTE VGROUP {vgroup} DNODE {target}")).await;

@@ -7,7 +7,7 @@ use client::{Code, Connection};
 use rustix::process::Signal;
 use tokio::task::JoinHandle;
 
-use super::proxy::{Fault, Proxy};
+use super::proxy::{FLAKES, Fault, Proxy};
 use super::rows::{DAYS, END_MS, SCAN, SCAN_SUM, START_MS, assert_whole, files, stubs};
 use super::site::{Site, assert_undamaged, await_sweep, compact, failure, scrub, total};
 use super::store::{EAGER_SWEEPS, Store};
@@ -165,7 +165,10 @@ async fn hang_a_query(site: &Site) -> JoinHandle<Option<Code>> {
     reader
 }
 
-/// The old rows must be in no cache. They are readable again afterwards.
+/// Each of [`FAULTS`] that could pass holds up a query for this long.
+pub const SHORT_TIMEOUT: (&str, &str) = ("TIDEMARK_TIERING_TIMEOUT_MS", "3000");
+
+/// Needs [`SHORT_TIMEOUT`]. The old rows must be in no cache. They are readable again afterwards.
 pub async fn fail_and_recover(db: &Connection, proxy: &Proxy) {
     for fault in FAULTS {
         proxy.set(fault);
@@ -194,11 +197,32 @@ pub async fn faults_of_the_store_damage_nothing(store: Store) {
         assert_eq!(query(&site.db, "SELECT pad FROM d.recent").await.len(), 1);
         assert_undamaged(&site.db, &[&site.server]).await;
     }
-    site.restart_with(&[]).await;
+    site.restart_with(&[SHORT_TIMEOUT]).await;
     fail_and_recover(&site.db, site.store.proxy()).await;
     assert_whole(&site.db).await;
     assert_undamaged(&site.db, &[&site.server]).await;
     assert_eq!(stubs(&site.server), moved);
+}
+
+pub async fn moves_queries_and_backups_outlast_a_fault_in_fifty_requests(store: Store) {
+    let site = Site::local(store, &[]).await;
+    let Store::Bucket { proxy, prefix, .. } = &site.store else { panic!("it needs a bucket") };
+    proxy.set(Fault::Flaky);
+    while proxy.counts().requests < 2 * 50 * FLAKES.len() {
+        site.move_out().await;
+        assert_whole(&site.db).await;
+        // A new destination, so that the backup downloads and uploads everything.
+        let destination = format!("s3://cold/backups/{prefix}/{}", proxy.counts().requests);
+        let mut backup = tidemark();
+        backup.args(["backup", "-h", site.server.address(), &destination]);
+        let output = backup.envs(site.store.variables(&[])).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        query(&site.db, "ALTER DATABASE d SS_KEEPLOCAL 0").await;
+        query(&site.db, "SSMIGRATE DATABASE d TO LOCAL").await;
+        query(&site.db, "ALTER DATABASE d SS_KEEPLOCAL 1d").await;
+    }
+    assert_whole(&site.db).await;
+    assert_eq!(total(&site.db, "failed_requests").await, 0);
 }
 
 pub async fn no_output_shows_a_credential(store: Store) {

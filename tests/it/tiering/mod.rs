@@ -67,6 +67,7 @@ in_buckets!(
     faults::a_kill_at_each_step_loses_no_row_and_leaves_no_file,
     faults::a_hanging_store_holds_up_only_its_readers,
     faults::faults_of_the_store_damage_nothing,
+    faults::moves_queries_and_backups_outlast_a_fault_in_fifty_requests,
     faults::no_output_shows_a_credential,
 );
 

@@ -16,11 +16,18 @@ pub enum Fault {
     Delay(Duration),
     /// So many requests are answered. The store executes the later ones too, but their responses wait for the next fault.
     HangAfter(usize),
-    /// A download ends after half of its body.
+    /// A download ends before its body.
     Cut,
+    /// One request in fifty gets the next of [`FLAKES`].
+    Flaky,
+    /// Any response ends after half of its bytes.
+    Half,
     /// An HTTP status and an error code of S3. As on AWS, the response quotes the request's headers.
     Refuse(u16, &'static str),
 }
+
+pub const FLAKES: [Fault; 4] =
+    [Fault::Half, Fault::Refuse(503, "SlowDown"), Fault::HangAfter(0), Fault::Refuse(400, "RequestTimeout")];
 
 /// What has happened since the fault was set.
 #[derive(Clone, Copy, Debug, Default)]
@@ -105,6 +112,14 @@ fn forward(mut client: TcpStream, target: SocketAddr, shared: &Shared) -> io::Re
         state.counts.downloads += usize::from(is_download);
         (state.fault, state.epoch, state.counts.requests)
     };
+    let fault = match fault {
+        Fault::Flaky if number.is_multiple_of(50) => match FLAKES[number / 50 % FLAKES.len()] {
+            // S3 says that only of an upload.
+            Fault::Refuse(400, _) if !head.starts_with("PUT ") => Fault::Half,
+            flake => flake,
+        },
+        fault => fault,
+    };
     let mut response = if let Fault::Refuse(status, code) = fault {
         refusal(&head, status, code).into_bytes()
     } else {
@@ -118,7 +133,8 @@ fn forward(mut client: TcpStream, target: SocketAddr, shared: &Shared) -> io::Re
     let body_bytes = response.len() - body_start;
     match fault {
         Fault::Delay(delay) => std::thread::sleep(delay),
-        Fault::Cut if is_download => response.truncate(body_start + body_bytes / 2),
+        Fault::Cut if is_download => response.truncate(body_start),
+        Fault::Half => response.truncate(response.len() / 2),
         Fault::HangAfter(answered) if number > answered => {
             let mut state = shared.state.lock();
             state.counts.hanging += usize::from(state.epoch == epoch);

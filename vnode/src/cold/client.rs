@@ -1,4 +1,4 @@
-//! Makes requests to the store: bounds their time, counts them, and classifies their errors.
+//! Makes requests to the store: counts them, and classifies their errors.
 
 use std::fmt::Display;
 use std::ops::Range;
@@ -16,8 +16,6 @@ use tokio::sync::{Semaphore, watch};
 use super::name::{ObjectName, PART_BYTES};
 use super::store::ColdStore;
 
-/// An upload of a part may take this multiple of the timeout.
-const PUT_TIMEOUTS: u32 = 8;
 const LENGTHS_AT_ONCE: usize = 16;
 /// How many threads wait a whole timeout for a failing store. The rest of the read pool stays free for cached reads.
 pub(super) const LONG_WAITS_MAX: usize = 24;
@@ -27,6 +25,13 @@ pub(super) const LONG_WAITS_MAX: usize = 24;
 pub(crate) struct Object {
     pub(crate) name: ObjectName,
     pub(crate) bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Wait {
+    ForAnswer,
+    /// The request must be ready at once, and needs no runtime.
+    Never,
 }
 
 #[derive(Debug, Default)]
@@ -69,23 +74,32 @@ impl Client {
         if *self.closed.borrow() { Err(stopping()) } else { Ok(()) }
     }
 
-    /// Awaits `future`, unless `limit` passes or the tier is closed first.
-    pub(super) async fn within<T>(&self, limit: Duration, future: BoxFuture<'static, T>) -> Result<T> {
+    /// Awaits `future`, unless the tier is closed first. A simulated store has no timer, so it gets its timeout here.
+    pub(super) async fn until_closed<T>(&self, future: BoxFuture<'static, T>) -> Result<T> {
         let mut closed = self.closed.subscribe();
         let closed = async move { closed.wait_for(|is_closed| *is_closed).await.is_ok() };
+        let is_simulated = self.store.simulated_wait().is_some();
         tokio::select! {
             biased;
             _ = closed => Err(stopping()),
-            outcome = tokio::time::timeout(limit, future) => outcome.map_err(|_| no_answer(limit)),
+            outcome = future => Ok(outcome),
+            () = tokio::time::sleep(self.timeout), if is_simulated => Err(no_answer(self.timeout)),
         }
     }
 
-    /// Without a `limit`, the request must be ready at once, and needs no runtime.
-    async fn request<T>(&self, limit: Option<Duration>, request: BoxFuture<'static, Result<T>>) -> Result<T> {
+    /// The store's error, if it is failing and [`Counters::failed_requests`] has grown beyond `failed_before`.
+    pub(super) fn failure_since(&self, failed_before: u64) -> Option<Error> {
+        let has_failed = self.counters.failed_requests.load(Ordering::Relaxed) > failed_before;
+        let fault = self.fault.lock();
+        let message = fault.last_error.as_ref().filter(|_| has_failed && fault.is_failing)?;
+        Some(Error::text(Code::ColdStoreUnavailable, message.clone()))
+    }
+
+    async fn request<T>(&self, wait: Wait, request: BoxFuture<'static, Result<T>>) -> Result<T> {
         self.counters.requests.fetch_add(1, Ordering::Relaxed);
-        let outcome = match limit {
-            Some(limit) => self.within(limit, request).await,
-            None => request.now_or_never().ok_or_else(|| no_answer(self.timeout)),
+        let outcome = match wait {
+            Wait::ForAnswer => self.until_closed(request).await,
+            Wait::Never => request.now_or_never().ok_or_else(|| no_answer(self.timeout)),
         };
         let answer = outcome??;
         self.counters.answers.fetch_add(1, Ordering::Relaxed);
@@ -124,38 +138,40 @@ impl Client {
     }
 
     pub(super) async fn put(&self, object: ObjectName, part: u64, bytes: Bytes) -> Result<()> {
-        let (length, limit) = (bytes.len() as u64, self.timeout.saturating_mul(PUT_TIMEOUTS));
+        let length = bytes.len() as u64;
         let request = self.store.put(&object.key(part), bytes);
-        self.request(Some(limit), request).await.map_err(|e| self.failed(object, e))?;
+        self.request(Wait::ForAnswer, request).await.map_err(|e| self.failed(object, e))?;
         self.counters.uploaded_bytes.fetch_add(length, Ordering::Relaxed);
         Ok(())
     }
 
     /// Reads a range of the file that lies within one part. The result has its length.
     pub(super) async fn get(&self, object: Object, range: Range<u64>) -> Result<Bytes> {
-        self.get_within(Some(self.timeout), object, range).await
+        self.get_with(Wait::ForAnswer, object, range).await
     }
 
     /// Like [`get`](Self::get), from a simulated store.
     pub(super) fn get_at_once(&self, object: Object, range: Range<u64>) -> Result<Bytes> {
         self.ensure_open()?;
-        self.get_within(None, object, range).now_or_never().unwrap_or_else(|| Err(no_answer(self.timeout)))
+        self.get_with(Wait::Never, object, range)
+            .now_or_never()
+            .unwrap_or_else(|| Err(no_answer(self.timeout)))
     }
 
-    async fn get_within(&self, limit: Option<Duration>, object: Object, range: Range<u64>) -> Result<Bytes> {
+    async fn get_with(&self, wait: Wait, object: Object, range: Range<u64>) -> Result<Bytes> {
         let part = range.start / PART_BYTES;
         let base = part * PART_BYTES;
         let is_within = range.start < range.end && range.end <= object.bytes.min(base + PART_BYTES);
         invariant::ensure(is_within, "a request lies within one part of an object")?;
         let request = self.store.get(&object.name.key(part), range.start - base..range.end - base);
-        let bytes = self.request(limit, request).await.map_err(|e| self.failed(object.name, e))?;
+        let bytes = self.request(wait, request).await.map_err(|e| self.failed(object.name, e))?;
         let (received, expected) = (bytes.len() as u64, range.end - range.start);
         self.counters.downloaded_bytes.fetch_add(received, Ordering::Relaxed);
         if received == expected {
             return Ok(bytes);
         }
         // Only the stored length tells a short object from a response that was cut.
-        self.check_part(limit, object, part).await?;
+        self.check_part(wait, object, part).await?;
         let cut = format!("incomplete response: received={received} expected={expected}");
         Err(self.failed(object.name, Error::with(Code::ColdStoreUnavailable, cut)))
     }
@@ -163,15 +179,15 @@ impl Client {
     pub(super) async fn check_length(self: Arc<Self>, object: Object) -> Result<()> {
         let checks = stream::iter(0..object.bytes.div_ceil(PART_BYTES)).map(move |part| {
             let client = Arc::clone(&self);
-            async move { client.check_part(Some(client.timeout), object, part).await }.boxed()
+            async move { client.check_part(Wait::ForAnswer, object, part).await }.boxed()
         });
         checks.buffered(LENGTHS_AT_ONCE).boxed().try_collect::<()>().await
     }
 
-    async fn check_part(&self, limit: Option<Duration>, object: Object, part: u64) -> Result<()> {
+    async fn check_part(&self, wait: Wait, object: Object, part: u64) -> Result<()> {
         let expected = object.bytes.saturating_sub(part * PART_BYTES).min(PART_BYTES);
         let request = self.store.length(&object.name.key(part));
-        match self.request(limit, request).await.map_err(|e| self.failed(object.name, e))? {
+        match self.request(wait, request).await.map_err(|e| self.failed(object.name, e))? {
             Some(bytes) if bytes == expected => Ok(()),
             Some(bytes) => {
                 Err(self

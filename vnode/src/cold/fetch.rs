@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use model::invariant::{self, Invariant as _};
 use model::{Code, Error, Result};
 use parking_lot::{Condvar, Mutex};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 use super::cache::{BlockCache, BlockKey, copy_from};
 use super::client::{Client, Object, no_answer};
@@ -26,7 +26,7 @@ const REQUEST_BLOCKS: u64 = 8;
 const _: () = assert!(PART_BYTES.is_multiple_of(REQUEST_BLOCKS * BLOCK_BYTES));
 /// A miss behind a cached block fetches this many blocks.
 const SEQUENTIAL_BLOCKS: u64 = 4;
-/// Bounds the blocks in transit, so that each request meets its timeout on a slow link. A request counts as two at least.
+/// Bounds the memory of the blocks in transit. A request counts as two at least.
 const TRANSIT_BLOCKS_MAX: usize = 128;
 /// How often a waiting thread looks whether it was cancelled.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(50);
@@ -58,6 +58,7 @@ impl Source {
 struct Fetch {
     source: Source,
     blocks: Range<u64>,
+    /// It has no bytes if the fetch was stopped.
     outcome: Mutex<Option<Result<Bytes>>>,
     done: Condvar,
 }
@@ -82,6 +83,10 @@ pub(super) struct Fetcher {
     /// Locked before the cache.
     running: Mutex<BTreeMap<BlockKey, Arc<Fetch>>>,
     transit: Semaphore,
+    /// The threads that wait for a fetch.
+    waiting: AtomicUsize,
+    /// Stops the fetches that have been started.
+    stop: watch::Sender<()>,
     /// Held while blocks are written, so that they take one blocking thread.
     persisting: tokio::sync::Mutex<()>,
     pub(super) hits: AtomicU64,
@@ -100,6 +105,8 @@ impl Fetcher {
             mode,
             running: Mutex::default(),
             transit: Semaphore::new(TRANSIT_BLOCKS_MAX),
+            waiting: AtomicUsize::new(0),
+            stop: watch::Sender::new(()),
             persisting: tokio::sync::Mutex::default(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
@@ -133,12 +140,15 @@ impl Fetcher {
         abandoned: &AtomicBool,
     ) -> Result<()> {
         let block = rest.start / BLOCK_BYTES;
-        // It repeats only if another reader's fetch has ended in between.
+        // It repeats only if another reader's fetch has ended in between, or if the fetch was stopped.
         while !self.cache.read(source.key(block), rest.start % BLOCK_BYTES, buffer) {
             self.ensure_wanted(abandoned)?;
             let running = self.running.lock().get(&source.key(block)).cloned();
             let Some(fetch) = running.or_else(|| self.start_at(source, &rest)) else { continue };
             let bytes = without_stalling(|| self.wait(&fetch, abandoned))?;
+            if bytes.is_empty() {
+                continue;
+            }
             let is_copied = copy_from(&bytes, rest.start - fetch.bytes().start, buffer);
             return invariant::ensure(is_copied, "a fetch has the block that it was started for");
         }
@@ -212,7 +222,9 @@ impl Fetcher {
         drop(running);
         for fetch in &fetches {
             match &self.mode {
-                Mode::Spawned(runtime) => drop(runtime.spawn(Arc::clone(self).run(Arc::clone(fetch)))),
+                Mode::Spawned(runtime) => {
+                    drop(runtime.spawn(Arc::clone(self).run(Arc::clone(fetch), self.stop.subscribe())));
+                }
                 Mode::Simulated => {
                     let blocks = self.finish(fetch, self.client.get_at_once(source.object, fetch.bytes()));
                     self.cache.persist_or_copy(&blocks);
@@ -225,12 +237,16 @@ impl Fetcher {
         fetches
     }
 
-    /// It ends within the timeout once it has its turn, or when the tier is closed.
-    async fn run(self: Arc<Self>, fetch: Arc<Fetch>) {
+    /// It ends when the store answers or gives up, when it is stopped, or when the tier is closed.
+    async fn run(self: Arc<Self>, fetch: Arc<Fetch>, mut stop: watch::Receiver<()>) {
         let weight = u32::try_from(fetch.blocks.end - fetch.blocks.start).map_or(2, |blocks| blocks.max(2));
         // Held until the blocks are on disk, which bounds those that wait for it.
         let _turn = self.transit.acquire_many(weight).await;
-        let outcome = self.client.get(fetch.source.object, fetch.bytes()).await;
+        let outcome = tokio::select! {
+            biased;
+            _ = stop.changed() => Ok(Bytes::new()),
+            outcome = self.client.get(fetch.source.object, fetch.bytes()) => outcome,
+        };
         let blocks = self.finish(&fetch, outcome);
         if blocks.is_empty() {
             return;
@@ -263,9 +279,23 @@ impl Fetcher {
         blocks
     }
 
-    /// A fetch may wait long for its turn. The reader gives up only if the store has answered nothing for a whole timeout,
-    /// or sooner if the store is known to fail and the read pool is nearly full of waiting threads.
+    /// A prefetch has no owner, so all fetches stop when the last waiting reader is cancelled. Another reader that needs one
+    /// of their blocks later requests it again.
     fn wait(&self, fetch: &Fetch, abandoned: &AtomicBool) -> Result<Bytes> {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let outcome = self.await_outcome(fetch, abandoned);
+        let is_last = self.waiting.fetch_sub(1, Ordering::Relaxed) == 1;
+        if is_last && outcome.is_err() && self.ensure_wanted(abandoned).is_err() {
+            self.stop.send_replace(());
+        }
+        outcome
+    }
+
+    /// A fetch may wait long for its turn, and on a slow link for its bytes. The reader gives up only if other requests fail
+    /// and the store has answered none for a whole timeout, or sooner if the store is known to fail and the read pool is
+    /// nearly full of waiting threads.
+    fn await_outcome(&self, fetch: &Fetch, abandoned: &AtomicBool) -> Result<Bytes> {
+        let failed = self.client.counters.failed_requests.load(Ordering::Relaxed);
         let answers = || self.client.counters.answers.load(Ordering::Relaxed);
         let (mut seen, mut silence) = (answers(), Duration::ZERO);
         let long_wait = self.client.long_waits.try_acquire();
@@ -276,10 +306,11 @@ impl Fetcher {
             }
             self.ensure_wanted(abandoned)?;
             let is_short = long_wait.is_err() && self.client.fault.lock().is_failing;
-            let limit = if is_short { SHORT_WAIT.min(self.client.timeout) } else { self.client.timeout };
-            if silence > limit {
-                let object = fetch.source.object.name;
-                return Err(self.client.record_fault(no_answer(limit).about(format!("object={object}"))));
+            if is_short && silence > SHORT_WAIT {
+                return Err(no_answer(SHORT_WAIT).about(format!("object={}", fetch.source.object.name)));
+            }
+            if let Some(error) = self.client.failure_since(failed).filter(|_| silence > self.client.timeout) {
+                return Err(error);
             }
             if fetch.done.wait_for(&mut outcome, CANCEL_INTERVAL).timed_out() {
                 let before = std::mem::replace(&mut seen, answers());

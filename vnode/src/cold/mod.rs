@@ -4,7 +4,7 @@
 //! No fault of the cold store is ever reported as `Damaged`, because that is permanent and makes a replica rebuild itself.
 //!
 //! Highest first: `reader` and `content` read a remote file with and without the cache, `tier` is what a node shares,
-//! `fetch` fills the `cache`, `pool` runs blocking reads, `client` times and counts requests, and `stub`, `name` and
+//! `fetch` fills the `cache`, `pool` runs blocking reads, `client` counts requests, and `stub`, `name` and
 //! `store` are the formats and the interface.
 
 mod cache;

@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 
-use super::client::{Client, no_answer};
+use super::client::Client;
 
 pub(super) const THREADS_MAX: usize = 32;
 /// As for query threads, because a scan evaluates filters.
@@ -121,16 +121,18 @@ impl ReadPool {
         let client = &self.client;
         if let Some(wait) = client.store.simulated_wait() {
             // After a timeout the work still runs, because it may need only the cache.
-            client.within(client.timeout, wait).await.ok();
+            client.until_closed(wait).await.ok();
         }
         let mut thread = Box::pin(Arc::clone(&self.threads).acquire_owned());
+        let failed = client.counters.failed_requests.load(Ordering::Relaxed);
         loop {
             let answers = client.counters.answers.load(Ordering::Relaxed);
             if let Ok(thread) = tokio::time::timeout(client.timeout, &mut thread).await {
                 return thread.map_err(Error::internal);
             }
-            if client.fault.lock().is_failing && client.counters.answers.load(Ordering::Relaxed) == answers {
-                return Err(no_answer(client.timeout));
+            let is_silent = client.counters.answers.load(Ordering::Relaxed) == answers;
+            if let Some(error) = client.failure_since(failed).filter(|_| is_silent) {
+                return Err(error);
             }
         }
     }

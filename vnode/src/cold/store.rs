@@ -20,6 +20,8 @@ pub struct ListedObject {
 ///
 /// An error is `ColdObjectLost` if the store works but an object is missing or short, and otherwise
 /// `ColdStoreUnavailable`. No error may contain a credential. Dropping a future abandons its request.
+///
+/// A real store repeats its requests and bounds their time itself, because only it sees their progress.
 pub trait ColdStore: Send + Sync + Debug {
     /// Stores a whole object durably.
     fn put(&self, key: &str, bytes: Bytes) -> BoxFuture<'static, Result<()>>;

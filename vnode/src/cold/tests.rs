@@ -288,14 +288,45 @@ async fn a_read_of_a_hanging_store_ends_when_it_is_not_wanted() {
 }
 
 #[tokio::test]
-async fn a_read_of_a_hanging_store_times_out() {
+async fn a_cancelled_read_stops_its_requests_and_its_prefetches() {
     let fixture = Fixture::new();
-    fixture.store.set_fault(Some(StoreFault::Hang));
+    let tier = fixture.real_tier(Duration::from_secs(600));
+    let reader = Arc::new(fixture.reader(&tier));
+    let start = |block: u64| {
+        let reader = Arc::clone(&reader);
+        tier.run(move || read(&reader, in_block(block)))
+    };
+    fixture.store.fail_once(StoreFault::Hang);
+    reader.prefetch(&[in_block(4)]);
+    fixture.until_gets(1).await;
+    fixture.store.fail_once(StoreFault::Hang);
+    let cancelled = start(0);
+    fixture.until_gets(2).await;
+    drop(cancelled);
+    // Each running fetch holds the fetcher.
+    while Arc::strong_count(&tier.cached) > 1 {
+        tokio::task::yield_now().await;
+    }
+    for block in [0, 4] {
+        assert_eq!(start(block).await.unwrap(), slice(&fixture.content, in_block(block)));
+    }
+    assert_eq!(tier.status().failed_requests, 0);
+}
+
+#[tokio::test]
+async fn a_slow_read_outlasts_the_timeout_unless_other_requests_fail() {
+    let fixture = Fixture::new();
     let tier = fixture.real_tier(Duration::from_millis(10));
     let reader = fixture.reader(&tier);
-    let error = tier.run(move || read(&reader, in_block(0))).await.unwrap_err();
-    assert_eq!(error.code(), Code::ColdStoreUnavailable);
-    assert!(error.message().contains("no answer"), "{error}");
+    fixture.store.fail_once(StoreFault::Hang);
+    let mut slow = tier.run(move || read(&reader, in_block(0)));
+    fixture.until_gets(1).await;
+    assert!(tokio::time::timeout(Duration::from_millis(200), &mut slow).await.is_err());
+
+    fixture.store.set_fault(Some(StoreFault::Fail));
+    tier.check_length(NAME, FILE_BYTES).await.unwrap_err();
+    let error = slow.await.unwrap_err();
+    assert!(error.code() == Code::ColdStoreUnavailable && error.message().contains("simulated"), "{error}");
 }
 
 #[tokio::test]
@@ -330,6 +361,10 @@ async fn a_large_file_is_stored_and_read_in_parts() {
     let mut upload = Upload::begin(&tier, bytes).unwrap();
     for _ in 0..2 {
         assert_eq!(upload.confirm().await.unwrap_err().code(), Code::ColdStoreUnavailable);
+        let (number, part) = (upload.next_part(), upload.read_part(&*file).unwrap());
+        fixture.store.fail_once(StoreFault::Fail);
+        upload.put(part).await.unwrap_err();
+        assert_eq!(upload.next_part(), number, "an upload goes on with the part that has failed");
         let part = upload.read_part(&*file).unwrap();
         upload.put(part).await.unwrap();
     }
@@ -337,6 +372,7 @@ async fn a_large_file_is_stored_and_read_in_parts() {
     let stub = upload.stub(&*file, bytes - 10).unwrap();
     let of =
         StubOf { remote: upload.remote_file(&stub), file_bytes: bytes, file_checksum: upload.checksum() };
+    assert_eq!(of.file_checksum, crc32fast::hash(&content));
     assert_eq!(tier.uploads(), [of.remote.object]);
     drop(upload);
     assert!(tier.uploads().is_empty());

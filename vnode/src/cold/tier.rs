@@ -41,7 +41,7 @@ pub struct TierOptions {
     pub file_bytes_min: u64,
     /// A time bucket moves once it has got no new file for this long.
     pub quiet: Duration,
-    /// How long a read waits for the store. An upload of a part may take eight times as long.
+    /// How long a read waits for its turn while the store fails, and how long a request waits for a simulated store.
     pub timeout: Duration,
 }
 

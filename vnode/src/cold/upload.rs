@@ -28,6 +28,8 @@ pub(crate) struct Upload {
 pub(crate) struct Part {
     number: u64,
     bytes: Bytes,
+    /// The CRC of the parts before it.
+    before: crc32fast::Hasher,
 }
 
 impl Upload {
@@ -43,14 +45,27 @@ impl Upload {
     pub(crate) fn read_part(&mut self, file: &dyn DiskFile) -> io::Result<Part> {
         let offset = self.read_bytes;
         let bytes = read(file, offset, (self.object.bytes - offset).min(PART_BYTES))?;
+        let before = self.whole.clone();
         self.whole.update(&bytes);
         self.checksums.extend(bytes.chunks(PIECE_BYTES).map(crc32fast::hash));
         self.read_bytes += bytes.len() as u64;
-        Ok(Part { number: offset / PART_BYTES, bytes: bytes.into() })
+        Ok(Part { number: offset / PART_BYTES, bytes: bytes.into(), before })
     }
 
-    pub(crate) async fn put(&self, part: Part) -> Result<()> {
-        self.tier.client.put(self.object.name, part.number, part.bytes).await.map_err(not_stored)
+    /// Stores the part that was read last. After a failure, that is the next part again.
+    pub(crate) async fn put(&mut self, part: Part) -> Result<()> {
+        let pieces = part.bytes.len().div_ceil(PIECE_BYTES);
+        let stored = self.tier.client.put(self.object.name, part.number, part.bytes).await;
+        if stored.is_err() {
+            (self.read_bytes, self.whole) = (part.number * PART_BYTES, part.before);
+            self.checksums.truncate(self.checksums.len().saturating_sub(pieces));
+        }
+        stored.map_err(not_stored)
+    }
+
+    /// The number of the part that is read next.
+    pub(crate) const fn next_part(&self) -> u64 {
+        self.read_bytes.div_ceil(PART_BYTES)
     }
 
     /// The CRC-32 of what was read.

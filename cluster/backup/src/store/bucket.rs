@@ -44,9 +44,12 @@ impl Bucket {
 
     fn failed(&self, action: &str, name: &str, cause: object_store::Error) -> Error {
         let text = format!("cannot {action} {}: {}", self.locate(name), s3::explain(&cause));
-        Error::text(Code::Io, text)
-            .hint("check the endpoint, the region, the credentials, and that the bucket exists")
-            .caused_by(cause)
+        let hint = if s3::is_outage(&cause) {
+            "check the endpoint, the network and the state of the store, and run the command again"
+        } else {
+            "check the endpoint, the region, the credentials, and that the bucket exists"
+        };
+        Error::text(Code::Io, text).hint(hint).caused_by(cause)
     }
 
     /// Whether a live lease conflicts with the lease `own`. Deletes the expired ones.

@@ -24,7 +24,7 @@ use super::error::{damaged, io_error};
 use super::local_name::LocalName;
 use super::loss::Loss;
 use super::read_history::ReadHistory;
-use crate::cold::{ColdTier, RemoteReader, Stub, StubOf, not_configured};
+use crate::cold::{ColdTier, RemoteReader, Stub, StubOf, Upload, not_configured};
 use crate::conversion::are_related;
 use crate::store::cache::{FileNumber, PageCache};
 use crate::store::format::block_sums_reader::BlockSumsReader;
@@ -73,6 +73,8 @@ pub(crate) struct DataFile {
     is_kept_aside: AtomicBool,
     /// The vnode was dropped, and its directory is deleted regardless of readers.
     discarded: Arc<AtomicBool>,
+    /// An upload that failed after it had stored a part. The sweep keeps those parts for the next attempt.
+    pub(super) interrupted_upload: Mutex<Option<Upload>>,
 }
 
 impl DataFile {
@@ -114,6 +116,7 @@ impl DataFile {
             obsolete: AtomicBool::new(false),
             is_kept_aside: AtomicBool::new(false),
             discarded: Arc::default(),
+            interrupted_upload: Mutex::new(None),
         }
     }
 

@@ -55,6 +55,7 @@ impl DataFile {
     /// Uploads this local file while checking its CRC, confirms the lengths, and writes the stub durably. Files without
     /// piece checksums need no rewrite, because the stub has its own. A CRC mismatch is recorded as damage. The future may
     /// be dropped at any time. `pause` gets the size of each part that was stored, and says how long to wait.
+    /// If the store fails, the next call goes on with the part that has failed.
     pub(crate) fn upload_paced(
         self: &Arc<Self>,
         mut pause: impl FnMut(u64) -> Duration + Send + 'static,
@@ -63,10 +64,11 @@ impl DataFile {
         Box::pin(async move {
             invariant::ensure(!file.is_remote(), "only a local file is uploaded")?;
             let tier = file.tier().invariant("a file is only uploaded with a tier")?;
-            let mut upload = Upload::begin(tier, file.meta.bytes)?;
+            let interrupted = file.interrupted_upload.lock().take();
+            let mut upload = interrupted.map_or_else(|| Upload::begin(tier, file.meta.bytes), Ok)?;
             let local = Arc::clone(&file);
             let (source, tail_start) = blocking(move || local.open_for_upload()).await?;
-            for number in 0..file.meta.bytes.div_ceil(PART_BYTES) {
+            for number in upload.next_part()..file.meta.bytes.div_ceil(PART_BYTES) {
                 let (local, source) = (Arc::clone(&file), Arc::clone(&source));
                 let part;
                 (upload, part) = blocking(move || {
@@ -74,7 +76,10 @@ impl DataFile {
                     Ok((upload, part))
                 })
                 .await?;
-                upload.put(part).await?;
+                if let Err(error) = upload.put(part).await {
+                    *file.interrupted_upload.lock() = (number > 0).then_some(upload);
+                    return Err(error);
+                }
                 let delay = pause((file.meta.bytes - number * PART_BYTES).min(PART_BYTES));
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;

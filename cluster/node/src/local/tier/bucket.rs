@@ -1,4 +1,4 @@
-//! A cold store in an S3 bucket.
+//! A cold store in an S3 bucket. The client in [`s3`] repeats its requests and bounds their time.
 
 use std::fmt;
 use std::ops::Range;
@@ -12,15 +12,11 @@ use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutPayload};
-use s3::{Objects, S3Options, SettingsError, TimeLimits};
+use s3::{Objects, S3Options, SettingsError};
 use vnode::cold::{ColdStore, ListedObject};
 
-use super::runtime::{BULK_FACTOR, StoreRuntime, lost, no_answer};
+use super::runtime::{StoreRuntime, lost};
 
-/// A request is repeated for this part of the time limit. The caller then learns the cause, instead of a timeout.
-const RETRY_SHARE: u32 = 10;
-/// A listing of any size may go on while it makes progress, up to this long.
-const LISTING_MAX: Duration = Duration::from_secs(3_600);
 /// How much of the library's error is shown.
 const CAUSE_CHARS_MAX: usize = 512;
 /// The values of the `AWS_*` variables with these words in their name are never shown.
@@ -29,7 +25,6 @@ const SECRET_WORDS: [&str; 3] = ["KEY", "TOKEN", "PROXY"];
 pub(super) struct BucketStore {
     bucket: Arc<Bucket>,
     runtime: StoreRuntime,
-    timeout: Duration,
 }
 
 struct Bucket {
@@ -48,8 +43,6 @@ impl BucketStore {
         options: &S3Options,
         timeout: Duration,
     ) -> Result<Self> {
-        let limits =
-            TimeLimits { request: timeout.saturating_mul(BULK_FACTOR), retries: timeout / RETRY_SHARE };
         let mut secrets = Vec::new();
         for (name, value) in &options.variables {
             let is_secret = name.starts_with("AWS_") && SECRET_WORDS.iter().any(|word| name.contains(word));
@@ -59,7 +52,7 @@ impl BucketStore {
         }
         // One may be a part of another.
         secrets.cold_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-        let client = match s3::client(bucket, options, limits) {
+        let client = match s3::client(bucket, options, timeout) {
             Ok(client) => Ok(Box::new(client) as Box<dyn Objects>),
             Err(error) => {
                 let error = unusable(error, url, &secrets);
@@ -68,14 +61,14 @@ impl BucketStore {
             }
         };
         let bucket = Arc::new(Bucket { client, prefix, url: url.to_owned(), secrets });
-        Ok(Self { bucket, runtime: StoreRuntime::start(url)?, timeout })
+        Ok(Self { bucket, runtime: StoreRuntime::start(url)? })
     }
 }
 
 impl ColdStore for BucketStore {
     fn put(&self, key: &str, bytes: Bytes) -> BoxFuture<'static, Result<()>> {
         let (bucket, key) = (Arc::clone(&self.bucket), key.to_owned());
-        self.runtime.run(self.timeout.saturating_mul(BULK_FACTOR), async move {
+        self.runtime.run(async move {
             let written = bucket.client()?.write(&bucket.path(&key), PutPayload::from(bytes)).await;
             written.map_err(|cause| bucket.failed("write", &key, &cause))
         })
@@ -83,22 +76,22 @@ impl ColdStore for BucketStore {
 
     fn get(&self, key: &str, range: Range<u64>) -> BoxFuture<'static, Result<Bytes>> {
         let (bucket, key) = (Arc::clone(&self.bucket), key.to_owned());
-        self.runtime.run(self.timeout, async move { bucket.get(&key, range).await })
+        self.runtime.run(async move { bucket.get(&key, range).await })
     }
 
     fn length(&self, key: &str) -> BoxFuture<'static, Result<Option<u64>>> {
         let (bucket, key) = (Arc::clone(&self.bucket), key.to_owned());
-        self.runtime.run(self.timeout, async move { bucket.length(&key).await })
+        self.runtime.run(async move { bucket.length(&key).await })
     }
 
     fn list(&self, prefix: &str) -> BoxFuture<'static, Result<Vec<ListedObject>>> {
-        let (bucket, prefix, timeout) = (Arc::clone(&self.bucket), prefix.to_owned(), self.timeout);
-        self.runtime.run(LISTING_MAX, async move { bucket.list(&prefix, timeout).await })
+        let (bucket, prefix) = (Arc::clone(&self.bucket), prefix.to_owned());
+        self.runtime.run(async move { bucket.list(&prefix).await })
     }
 
     fn delete(&self, key: &str) -> BoxFuture<'static, Result<()>> {
         let (bucket, key) = (Arc::clone(&self.bucket), key.to_owned());
-        self.runtime.run(self.timeout, async move {
+        self.runtime.run(async move {
             let removed = bucket.client()?.remove(vec![bucket.path(&key)]).await;
             removed.map_err(|cause| bucket.failed("delete", &key, &cause))
         })
@@ -122,6 +115,7 @@ impl Bucket {
                 Error::with(Code::ColdStoreUnavailable, detail)
             }
             Err(object_store::Error::NotFound { .. }) => return Err(lost(&self.url, key, "missing")),
+            Err(cause) if s3::is_outage(&cause) => return Err(self.failed("read", key, &cause)),
             Err(cause) => self.failed("read", key, &cause),
         };
         // Only its length tells a short object from a response that was cut.
@@ -139,13 +133,12 @@ impl Bucket {
         }
     }
 
-    async fn list(&self, prefix: &str, timeout: Duration) -> Result<Vec<ListedObject>> {
+    async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>> {
         // The library lists only whole segments of a path.
         let directory = self.path(prefix.rsplit_once('/').map_or("", |(directory, _)| directory));
         let (mut objects, mut listed) = (self.client()?.store().list(Some(&directory)), Vec::new());
         loop {
-            let next = tokio::time::timeout(timeout, objects.next()).await;
-            let Some(object) = next.map_err(|_| no_answer(&self.url, timeout))? else { return Ok(listed) };
+            let Some(object) = objects.next().await else { return Ok(listed) };
             let object = object.map_err(|cause| self.failed("list", prefix, &cause))?;
             let (location, root): (&str, &str) = (object.location.as_ref(), self.prefix.as_ref());
             let key = location.strip_prefix(root);

@@ -17,10 +17,12 @@ use vnode::cold::{ColdStore, ListedObject};
 use wal::{Disk as _, StdDisk};
 
 use super::marker::{PARTIAL_SEPARATOR, is_marker};
-use super::runtime::{BULK_FACTOR, StoreRuntime, lost};
+use super::runtime::{StoreRuntime, lost};
 
 /// A call that hangs keeps its thread. Further requests wait for one without a thread, and time out.
 const THREADS_MAX: usize = 32;
+/// How many times as long as a read a write or a listing may take.
+const BULK_FACTOR: u32 = 8;
 
 #[derive(Debug)]
 pub(super) struct DirectoryStore {
@@ -46,7 +48,7 @@ impl DirectoryStore {
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T>> {
         let (path, threads) = (self.root.join(key), Arc::clone(&self.threads));
-        self.runtime.run(limit, async move {
+        let request = async move {
             let permit = threads.acquire_owned().await.map_err(Error::internal)?;
             let working = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
@@ -57,6 +59,13 @@ impl DirectoryStore {
                 })
             });
             working.await.map_err(|cause| Error::with(Code::ColdStoreUnavailable, cause))?
+        };
+        let url = self.root.display().to_string();
+        self.runtime.run(async move {
+            tokio::time::timeout(limit, request).await.unwrap_or_else(|_| {
+                let detail = format!("no answer within {} ms: url={url}", limit.as_millis());
+                Err(Error::with(Code::ColdStoreUnavailable, detail))
+            })
         })
     }
 }

@@ -38,7 +38,7 @@ pub struct TierSettings {
     pub unused_ms: u64,
     /// The time between two sweeps. 0 for none.
     pub sweep_period_ms: u64,
-    /// How long a read waits for the store.
+    /// How long a request to the store may make no progress.
     pub timeout_ms: u64,
 }
 

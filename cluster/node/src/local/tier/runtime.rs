@@ -1,7 +1,5 @@
 //! The threads of a cold store. However long the store hangs, it blocks none of the server's threads.
 
-use std::time::Duration;
-
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 use tokio::runtime::{Builder, Runtime};
@@ -9,8 +7,6 @@ use tokio::task::JoinSet;
 
 /// One can hash an upload while the other serves queries.
 const WORKERS: usize = 2;
-/// How many times as long as a read an upload or a listing may take.
-pub(super) const BULK_FACTOR: u32 = 8;
 
 #[derive(Debug)]
 pub(super) struct StoreRuntime {
@@ -32,22 +28,19 @@ impl StoreRuntime {
         Ok(Self { runtime: Some(runtime), url: url.to_owned() })
     }
 
-    /// Runs `request` for at most `limit`. Dropping the result cancels it.
+    /// Runs `request`, which may use timers. Dropping the result cancels it.
     pub fn run<T: Send + 'static>(
         &self,
-        limit: Duration,
         request: impl Future<Output = Result<T>> + Send + 'static,
     ) -> BoxFuture<'static, Result<T>> {
         let (handle, url) = (self.runtime.as_ref().map(|runtime| runtime.handle().clone()), self.url.clone());
         Box::pin(async move {
             let mut task = JoinSet::new();
             if let Some(handle) = &handle {
-                // The timer is created there too, because the caller may have no runtime.
-                task.spawn_on(async move { tokio::time::timeout(limit, request).await }, handle);
+                task.spawn_on(request, handle);
             }
             match task.join_next().await {
-                Some(Ok(Ok(outcome))) => outcome,
-                Some(Ok(Err(_))) => Err(no_answer(&url, limit)),
+                Some(Ok(outcome)) => outcome,
                 _ => Err(Error::with(
                     Code::ColdStoreUnavailable,
                     format_args!("a request was aborted: url={url}"),
@@ -64,13 +57,6 @@ impl Drop for StoreRuntime {
             runtime.shutdown_background();
         }
     }
-}
-
-pub(super) fn no_answer(url: &str, limit: Duration) -> Error {
-    Error::with(
-        Code::ColdStoreUnavailable,
-        format_args!("no answer within {} ms: url={url}", limit.as_millis()),
-    )
 }
 
 /// The error for an object that is `problem`, such as `missing`.
