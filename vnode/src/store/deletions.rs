@@ -195,6 +195,24 @@ impl OwnerDeletions {
         self.newest <= version
     }
 
+    /// Whether some of a table's rows of `version` within `time` may be deleted.
+    pub(crate) fn hide_any(&self, table: TableUid, version: Version, time: TimeRange) -> bool {
+        let mut is_whole = self.none_after(version);
+        if !is_whole {
+            self.undeleted(table, version, time, |part| is_whole |= part == time);
+        }
+        !is_whole
+    }
+
+    /// Whether all of a table's rows of `version` within `time` are deleted.
+    pub(crate) fn hide_all(&self, table: TableUid, version: Version, time: TimeRange) -> bool {
+        let mut has_part = self.none_after(version);
+        if !has_part {
+            self.undeleted(table, version, time, |_| has_part = true);
+        }
+        !has_part
+    }
+
     /// Appends the undeleted parts of `segment`, whose rows reflect the WAL up to `version`.
     pub(crate) fn cut(
         &self,

@@ -121,7 +121,7 @@ impl Asked {
     }
 }
 
-async fn answer(engine: &Engine, vnode: &Arc<Vnode>, sql: &str) -> Vec<Vec<String>> {
+pub(super) async fn answer(engine: &Engine, vnode: &Arc<Vnode>, sql: &str) -> Vec<Vec<String>> {
     let Statement::Query(query) = query::parser::parse(sql).unwrap() else { panic!("{sql}") };
     let mut relations = Relations::new();
     for name in relations_named(&query) {

@@ -24,6 +24,7 @@ mod keys;
 mod lag;
 mod last;
 mod layers;
+mod local_work;
 mod many_owners;
 mod memory;
 mod model_based;

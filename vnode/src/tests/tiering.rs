@@ -60,6 +60,14 @@ impl Site {
         vnode
     }
 
+    /// Opens a vnode again, with nothing in any cache.
+    pub(super) async fn restart(&self, name: &str, vnode: Arc<Vnode>) -> Arc<Vnode> {
+        vnode.discard().await;
+        drop(vnode);
+        self.tier.shrink_cache(u64::MAX);
+        self.open(name, 2).await
+    }
+
     /// Waits until the data directory has only what the manifest lists.
     pub(super) async fn assert_tidy(&self, name: &str, vnode: &Vnode) {
         let is_tidy = || {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use model::Code;
+use query::engine::{Engine, EngineSettings};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use wal_sim::{Op, SimDisk, SimFault};
 
+use super::aggregates::answer;
 use super::table_keep::set_keep;
 use super::tiering::{DAY_MS, Site};
 use super::*;
@@ -66,14 +68,20 @@ impl World {
             3..=5 => self.write(&vnode, table, day, 1).await,
             6..=7 => {
                 let length: i64 = self.chance.random_range(0..900);
-                let (first, last) = (day * DAY_MS, day * DAY_MS + length);
+                // The head of a table's rows, all of them, their tail, or none.
+                let first = day * DAY_MS + length % 3 * 350;
+                let last = first + length;
                 let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
-                let target = DeleteTarget::Stable(METER);
+                let is_of_one = length % 2 == 0 && self.rows.keys().any(|(name, _)| *name == table);
+                let target =
+                    if is_of_one { DeleteTarget::Table(table.into()) } else { DeleteTarget::Stable(METER) };
                 vnode
                     .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
                     .await
                     .unwrap();
-                self.rows.retain(|(_, tick), _| !(first..=last).contains(tick));
+                self.rows.retain(|(name, tick), _| {
+                    (is_of_one && *name != table) || !(first..=last).contains(tick)
+                });
             }
             8 => {
                 vnode.drop_tables(vec![DropTable { name: "c".into(), if_exists: true }]).await.unwrap();
@@ -151,6 +159,27 @@ impl World {
         let found = scan(vnode).await;
         assert!(found == expected, "{what}: {} rows instead of {}", found.len(), expected.len());
     }
+
+    /// Compares what block sums and table indexes can answer.
+    async fn check_aggregates(&self, vnode: &Arc<Vnode>, what: &str) {
+        let engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 1 << 26 }).unwrap();
+        let (mut sums, mut lasts, mut times) = (Vec::new(), Vec::new(), Vec::new());
+        for (table, _) in TABLES {
+            let rows = Vec::from_iter(self.rows.range((table, i64::MIN)..=(table, i64::MAX)));
+            let Some(((_, tick), last)) = rows.last().copied() else { continue };
+            let sum: i64 = rows.iter().map(|(_, v)| i64::from(**v)).sum();
+            sums.push(format!("{table} {} {sum}", rows.len()));
+            lasts.push(format!("{table} {last}"));
+            times.push(format!("{table} {}", START_MS + tick));
+        }
+        for (items, expected) in [("COUNT(*), SUM(v)", sums), ("LAST(v)", lasts), ("LAST_ROW(ts)", times)] {
+            let mut found =
+                answer(&engine, vnode, &format!("SELECT tbname, {items} FROM meter GROUP BY tbname")).await;
+            // A table without rows has NULL.
+            found.retain(|row| !row.contains(&String::new()));
+            assert_eq!(Vec::from_iter(found.iter().map(|row| row.join(" "))), expected, "{what}: {items}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -160,7 +189,9 @@ async fn rows_are_the_same_wherever_their_files_are() {
         let (mut world, mut vnode) = World::start(seed).await;
         for step in 0..STEPS {
             vnode = world.step(vnode).await;
-            world.check(&vnode, &format!("seed {seed}, step {step}")).await;
+            let what = format!("seed {seed}, step {step}");
+            world.check(&vnode, &what).await;
+            world.check_aggregates(&vnode, &what).await;
             steps_with_remote_files += usize::from(vnode.counts().remote_files > 0);
         }
         assert_eq!(world.site.store.requests().deletes, 0);

@@ -101,14 +101,12 @@ impl FilterInput for BlockRows<'_> {
 }
 
 impl DirectScan {
-    pub(super) fn new(
-        FileRows { data, file, ranges, is_within_time }: FileRows,
-        range: &SourceRange,
-        memory: &QueryMemory,
-    ) -> Result<Self> {
+    pub(super) fn new(rows: FileRows, range: &SourceRange, memory: &QueryMemory) -> Result<Self> {
+        let may_have_deleted_rows = rows.may_have_deleted_rows(&range.deletions);
+        let FileRows { data, file, ranges, is_within_time } = rows;
         let (version, mut projection) = (data.meta.last_version, range.projection.as_ref().clone());
         let mut visibility = None;
-        if !is_within_time || !range.deletions.none_after(version) {
+        if !is_within_time || may_have_deleted_rows {
             let ticks = file.leaf(ColumnId::TIMESTAMP).and_then(|leaf| file.data_type(leaf));
             let ticks = ticks.ok_or_else(|| damaged(&file.path, "timestamp column is missing or invalid"))?;
             let ticks_at = projection.add(ColumnId::TIMESTAMP, ticks.clone());
@@ -135,8 +133,7 @@ impl DirectScan {
         }
         let rows_max = (BATCH_BYTES as u64 / row_bytes.max(1)).clamp(1, BATCH_ROWS as u64);
         let held_bytes = narrow(ranges.iter().map(RowRange::len).sum::<u64>().min(rows_max) * row_bytes);
-        let may_use_tails =
-            !is_within_time && range.deletions.none_after(version) && rows_max == BATCH_ROWS as u64;
+        let may_use_tails = !is_within_time && !may_have_deleted_rows && rows_max == BATCH_ROWS as u64;
         let ahead = (file.is_remote() && columns.iter().any(|column| column.reader.is_some())).then(|| {
             let leaves = columns.iter().filter_map(|column| column.reader.as_ref()).map(ColumnReader::leaf);
             ReadAhead::unless_cached(&file, leaves.collect(), admission.rows.clone()).map(Box::new)

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_schema::DataType;
-use model::{ColumnId, Result, TableUid};
+use model::{ColumnId, Result, TableUid, Version};
 use query::source::TimeRange;
 
 use super::admission::joined;
@@ -31,7 +31,7 @@ impl FileRows {
     /// needed.
     pub(super) fn select(data: &Arc<DataFile>, range: &SourceRange) -> Result<Option<Self>> {
         let file = data.open()?;
-        let (mut ranges, is_within_time) = select(&file, range);
+        let (mut ranges, is_within_time) = select(&file, data.meta.last_version, range);
         if !is_within_time {
             let [first, last] = [range.time.first, range.time.last_inclusive].map(|t| Key::Integer(t.into()));
             let pages = file
@@ -57,6 +57,16 @@ impl FileRows {
         self.ranges.iter().map(predicted).sum()
     }
 
+    /// Whether a deletion overlaps one of these tables in the file.
+    pub(super) fn may_have_deleted_rows(&self, deletions: &OwnerDeletions) -> bool {
+        let (tables, version, mut at) = (&self.file.tables, self.data.meta.last_version, 0);
+        let is_overlapped = |range: &RowRange| {
+            at = tables.seek(at, range.table);
+            tables.get(at).is_none_or(|table| deletions.hide_any(range.table, version, table.time))
+        };
+        !deletions.none_after(version) && self.ranges.iter().any(is_overlapped)
+    }
+
     /// A part of these rows.
     pub(super) fn with_ranges(&self, ranges: Vec<RowRange>) -> Self {
         Self { data: Arc::clone(&self.data), file: Arc::clone(&self.file), ranges, ..*self }
@@ -73,15 +83,19 @@ pub(super) fn table_rows(file: &OpenFile, table: TableUid) -> Option<TableRows> 
     file.tables.get(file.tables.seek(0, table)).filter(|entry| entry.table == table)
 }
 
-/// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it.
-fn select(file: &OpenFile, range: &SourceRange) -> (Vec<RowRange>, bool) {
+/// Returns the rows of the selected tables that overlap the time range, and whether all of them are within it. Tables whose rows
+/// are all deleted are left out.
+fn select(file: &OpenFile, version: Version, range: &SourceRange) -> (Vec<RowRange>, bool) {
     let deletions: &OwnerDeletions = &range.deletions;
     let listed = range.selection.listed_from(file.tables.first_table());
     let tables = listed.map_or(usize::MAX, <[TableUid]>::len).min(file.tables.len());
     let (mut selected, mut whole) = (Vec::with_capacity(tables), true);
     let mut take = |entry: TableRows| {
         let within = range.time.intersect(entry.time);
-        if within.is_empty() || deletions.is_dropped(entry.table) {
+        if within.is_empty()
+            || deletions.is_dropped(entry.table)
+            || deletions.hide_all(entry.table, version, within)
+        {
             return;
         }
         whole &= within == entry.time;

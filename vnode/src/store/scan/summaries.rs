@@ -1,11 +1,10 @@
 //! Answers parts of an aggregation without reading rows: from the block sums of a file, and from the last cache.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::new_null_array;
-use model::{Result, TableUid};
+use model::{Result, TableUid, Version};
 use parking_lot::Mutex;
 use proto::size::batch_bytes;
 use query::memory::Reservation;
@@ -74,14 +73,14 @@ impl Summing {
         let is_worth_it = blocks > 0
             && ((rows.is_within_time && rows.data.is_remote())
                 || rows.predicted_rows(range.time) / ROWS_PER_BLOCK_MIN >= blocks as u64);
-        if !is_worth_it || !range.deletions.none_after(rows.data.meta.last_version) {
+        if !is_worth_it {
             return Ok(());
         }
         // One copy for the decoded sums and one for the result. If memory is short, the rows are read instead.
         let Ok(held) = held.another(BlockSumsReader::bytes(blocks, columns).saturating_mul(2)) else {
             return Ok(());
         };
-        let blocks = self.take_summed(&rows.file, &mut rows.ranges, range)?;
+        let blocks = self.take_summed(&rows.file, rows.data.meta.last_version, &mut rows.ranges, range)?;
         self.emit(blocks, range, output, held)
     }
 
@@ -118,6 +117,7 @@ impl Summing {
     fn take_summed(
         &self,
         file: &OpenFile,
+        version: Version,
         selected: &mut Vec<RowRange>,
         source: &SourceRange,
     ) -> Result<AggregatedBlocks> {
@@ -148,10 +148,13 @@ impl Summing {
         let mut taken = AggregatedBlocks::new(places.len());
         let (mut sums, mut next, mut rest) = (Vec::with_capacity(places.len()), 0, Vec::new());
         // Fills `sums` for a block; returns false if the block cannot be used.
-        let sum_up = |block: usize, selected: &Range<u64>, sums: &mut Vec<BlockSum>| {
+        let sum_up = |block: usize, selected: &RowRange, sums: &mut Vec<BlockSum>| {
             sums.clear();
             let (rows, time) = (blocks.rows(block), blocks.time(block));
-            if rows.start < selected.start || time.intersect(range) != time {
+            if rows.start < selected.rows.start
+                || time.intersect(range) != time
+                || source.deletions.hide_any(selected.table, version, time)
+            {
                 return false;
             }
             sums.extend(places.iter().zip(&changes).map(|(place, change)| {
@@ -163,21 +166,22 @@ impl Summing {
             };
             sums.iter().zip(summands).all(serves)
         };
-        for RowRange { table, rows } in std::mem::take(selected) {
+        for of_table in std::mem::take(selected) {
+            let (table, rows) = (of_table.table, &of_table.rows);
             let mut start = rows.start;
             let mut end = next;
             while end < blocks.len() && blocks.rows(end).end <= rows.end {
                 end += 1;
             }
             let hides_earlier = |block: &usize| {
-                sum_up(*block, &rows, &mut sums)
+                sum_up(*block, &of_table, &mut sums)
                     || (!sums.is_empty() && sums.iter().all(|sum| sum.is_known() && sum.count > 0))
             };
             if newest && let Some(last) = (next..end).rev().find(hides_earlier) {
                 (start, next) = (blocks.rows(last).start, last);
             }
             for block in next..end {
-                if !sum_up(block, &rows, &mut sums) {
+                if !sum_up(block, &of_table, &mut sums) {
                     continue;
                 }
                 let of_block = blocks.rows(block);
