@@ -8,7 +8,7 @@ mod reading_tests;
 pub(crate) mod testing;
 
 use client::Column;
-use model::Result;
+use model::{Error, Result};
 
 use crate::detect::exported::Sidecar;
 use crate::detect::{self, Detected};
@@ -136,7 +136,7 @@ impl Import<'_> {
         Ok(job)
     }
 
-    /// If a column cannot be widened, the cells that need it are bad lines.
+    /// If a column cannot be widened, the cells that need it are bad lines. An outage fails the import instead.
     fn alter(&self, stored: &Table, added: &[Column], widened: &[Column]) -> Result<()> {
         let Self { args, target, reporter, .. } = self;
         if !args.dry_run {
@@ -147,6 +147,9 @@ impl Import<'_> {
         }
         for column in widened {
             let result = if args.dry_run { Ok(()) } else { target.modify(stored, column) };
+            if result.as_ref().is_err_and(Error::may_retry) {
+                return result;
+            }
             reporter.note(&report::widened(args, column, &result));
         }
         Ok(())

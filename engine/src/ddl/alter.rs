@@ -9,6 +9,7 @@ use query::literal::{LiteralContext, parse_tag};
 use routing::MetadataChange;
 use vnode::{TableChange, TableDdl};
 
+use super::retype::retry_if_unchecked;
 use super::stables::column_spec;
 use crate::engine::Engine;
 use crate::resolve::{Found, FoundTable};
@@ -68,6 +69,7 @@ impl Engine {
                         (database.to_owned(), name.name.clone(), stable_change(change)?);
                     self.change_metadata(session, MetadataChange::AlterStable { database, name, change })
                         .await
+                        .map_err(retry_if_unchecked)
                 }
                 _ if must_be_stable => Err(self
                     .suggest_table(database, name, Error::with(Code::StableNotExist, &name.name))
@@ -81,7 +83,9 @@ impl Engine {
                         self.mark_retagged(session, database, &stable, Some(name.name.as_str())).await?;
                     }
                     let ddl = TableDdl::Alter { name: name.name.clone(), change };
-                    self.define_table(session, found.database, &name.name, ddl).await
+                    self.define_table(session, found.database, &name.name, ddl)
+                        .await
+                        .map_err(retry_if_unchecked)
                 }
             }
         })

@@ -12,6 +12,7 @@ use mnode::Database;
 use model::{Clock as _, Code, Error, ErrorKind, NeededTable, Result, TableKind, TableSchema, TableUid};
 use vnode::{TableChange, TableDdl};
 
+use super::retype::{is_server_fault, retry_if_unchecked};
 use crate::engine::Engine;
 use crate::session::Session;
 
@@ -162,7 +163,8 @@ impl Engine {
             return Ok(());
         }
         let tables = extensions.iter().map(|extension| extension.table.clone()).collect();
-        let answers = match self.mnode.extend_stables(&session.user, session.origin, database, tables).await {
+        let answers = self.mnode.extend_stables(&session.user, session.origin, database, tables).await;
+        let answers = match answers.map_err(retry_if_unchecked) {
             Err(error) if is_concurrent_change(&error) => return Ok(()),
             answers => answers?,
         };
@@ -183,13 +185,10 @@ impl Engine {
 
 /// The result of a table whose change has failed, or the error of the whole request.
 fn refusal(error: Error) -> Result<Result<()>> {
-    use ErrorKind::{Damaged, Denied, Internal};
+    let error = retry_if_unchecked(error);
     if is_concurrent_change(&error) {
         Ok(Ok(()))
-    } else if error.may_retry()
-        || matches!(error.code().kind(), Damaged | Denied | Internal)
-        || matches!(error.code(), Code::ColdObjectLost | Code::TieringNotConfigured)
-    {
+    } else if is_server_fault(&error) || error.code().kind() == ErrorKind::Denied {
         Err(error)
     } else {
         Ok(Err(error))

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, try_join_all};
 use model::cold::ColdCollect as _;
 use model::{
-    Code, ColumnId, DataType, DatabaseInfo, Error, NeededColumn, NeededTable, Result, TableKind, TableSchema,
-    TableUid, TypeCheck, VgroupId,
+    Code, ColumnId, DataType, DatabaseInfo, Error, ErrorKind, ErrorReason, NeededColumn, NeededTable, Result,
+    TableKind, TableSchema, TableUid, TypeCheck, VgroupId,
 };
 
 use super::retype_readers::{RetypeImpact, TargetChange};
@@ -98,7 +98,10 @@ impl Engine {
         let parsed =
             retype.types().into_iter().filter_map(column).find(|(it, to)| it.data_type.parses_to(*to));
         let vnodes = retype.vgroups.iter().map(|vgroup| self.vnode(*vgroup)).collect::<Result<Vec<_>>>()?;
-        match try_join_all(Vec::from_iter(vnodes.iter().map(|vnode| vnode.misfits(&check)))).await {
+        match try_join_all(Vec::from_iter(vnodes.iter().map(|vnode| vnode.misfits(&check))))
+            .await
+            .map_err(retry_if_unchecked)
+        {
             Ok(misfits) => {
                 for (column, to) in
                     misfits.concat().into_iter().filter_map(|id| column((id, *check.columns.get(&id)?)))
@@ -130,8 +133,8 @@ impl Engine {
             retype.refuse(column, error);
         }
         for target in targets {
-            let Err(error) = self.change_target(&target).await else { continue };
-            if error.may_retry() {
+            let Err(error) = self.change_target(&target).await.map_err(retry_if_unchecked) else { continue };
+            if is_server_fault(&error) {
                 return Err(error);
             }
             for column in &target.source_columns {
@@ -160,4 +163,20 @@ impl Engine {
             .into_iter()
             .collect()
     }
+}
+
+/// A check of the stored values that did not finish says nothing about them, so it must not cost a writer its value. Vnodes
+/// report it as a refusal only so that the mnode takes the change back.
+pub(super) fn retry_if_unchecked(error: Error) -> Error {
+    match error.reason() {
+        Some(ErrorReason::ValuesUnchecked) => Error::text(Code::Conflict, error.message()).hint(error.help()),
+        _ => error,
+    }
+}
+
+/// Whether the same schema change can succeed later, or after a repair.
+pub(super) fn is_server_fault(error: &Error) -> bool {
+    error.may_retry()
+        || matches!(error.code().kind(), ErrorKind::Damaged | ErrorKind::Internal)
+        || matches!(error.code(), Code::ColdObjectLost | Code::TieringNotConfigured)
 }

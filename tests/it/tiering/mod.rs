@@ -6,6 +6,7 @@ mod acceptance;
 mod cluster;
 mod directory;
 mod faults;
+mod outage;
 mod ports;
 mod proxy;
 mod readers;

@@ -12,8 +12,9 @@ use model::{ColumnDef, ColumnId, DECIMAL_DIGITS_MAX, DataType, Error, Result, Ta
 use query::memory::QueryMemory;
 use query::source::{RowFilter, ScanColumn, ScanOrder, TimeRange};
 
+use crate::blocking::blocking;
 use crate::conversion::{fit, fitting_integers, unparsed};
-use crate::store::{ScanPlan, Selection, StoreSnapshot};
+use crate::store::{IntegerLimits, Outliers, ScanPlan, Selection, StoreSnapshot};
 
 /// Columns in one scan. This bounds the depth of its filter.
 const SCAN_COLUMNS_MAX: usize = 32;
@@ -33,7 +34,36 @@ pub(crate) async fn misfits(
     check: &TypeCheck,
 ) -> Result<Vec<ColumnId>> {
     let changes = check.columns.iter().filter_map(|(id, to)| Some((schema.column_by_id(*id)?.1, *to)));
-    let changes: Vec<Change<'_>> = changes.filter(|(column, to)| column.data_type.converts_to(*to)).collect();
+    let (mut integers, others): (Vec<Change<'_>>, Vec<Change<'_>>) = changes
+        .filter(|(column, to)| column.data_type.converts_to(*to))
+        .partition(|(column, _)| column.data_type.is_integer());
+    let Outliers { mut found, undecided } = outliers(store, check, &integers).await?;
+    integers.retain(|(column, _)| !found.contains(&column.id));
+    found.extend(scan_for_misfits(&undecided, schema, check, &integers).await?);
+    found.extend(scan_for_misfits(store, schema, check, &others).await?);
+    Ok(found)
+}
+
+/// What page statistics say about changes of integer columns.
+async fn outliers(store: &StoreSnapshot, check: &TypeCheck, changes: &[Change<'_>]) -> Result<Outliers> {
+    let limits = Vec::from_iter(changes.iter().map(|(column, to)| IntegerLimits {
+        column: column.id,
+        data_type: column.data_type.arrow(store.precision),
+        range: fitting_integers(*to),
+    }));
+    let (store, owner) = (store.clone(), check.owner);
+    if store.files_of(owner).is_empty() {
+        return Ok(Outliers { found: Vec::new(), undecided: store });
+    }
+    blocking(move || store.outliers(owner, &limits)).await
+}
+
+async fn scan_for_misfits(
+    store: &StoreSnapshot,
+    schema: &Arc<TableSchema>,
+    check: &TypeCheck,
+    changes: &[Change<'_>],
+) -> Result<Vec<ColumnId>> {
     let mut found = Vec::new();
     for chunk in changes.chunks(SCAN_COLUMNS_MAX) {
         let mut left = chunk.to_vec();

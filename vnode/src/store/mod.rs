@@ -87,7 +87,7 @@ pub(crate) use old_rows::OldRows;
 pub(crate) use rows::KeyedTag;
 pub use rows::{FoundTables, Selection, TableDirectory};
 pub(crate) use rows::{bucket_of, bucket_range};
-pub(crate) use scan::{BlockScan, FileList};
+pub(crate) use scan::{BlockScan, FileList, IntegerLimits, Outliers};
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
 
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.

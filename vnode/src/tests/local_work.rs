@@ -1,6 +1,11 @@
 //! What a vnode answers from the stubs of its remote files, without a request to the cold store.
 
+use std::collections::BTreeMap;
+
+use model::TypeCheck;
 use query::engine::{Engine, EngineSettings};
+use rand::{Rng as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
 
 use super::aggregates::answer;
 use super::tiering::{DAY_MS, Site};
@@ -62,5 +67,65 @@ async fn a_delete_leaves_the_block_sums_that_it_does_not_overlap() {
     let (vnode, found, has_downloaded) =
         ask(&site, vnode, "SELECT SUM(v) FROM meter WHERE tbname = 'd'").await;
     assert_eq!((found.as_str(), has_downloaded), ("600", false));
+    vnode.close().await.unwrap();
+}
+
+/// The least value that fails [`has_misfit`].
+const LARGE: i32 = 1_000;
+
+async fn has_misfit(vnode: &Vnode) -> bool {
+    let check = TypeCheck { owner: METER, columns: [(ColumnId(2), DataType::Varchar(3))].into() };
+    !vnode.misfits(&check).await.unwrap().is_empty()
+}
+
+#[tokio::test]
+async fn stubs_decide_a_change_of_type_although_late_rows_overlap_them() {
+    for v in [LARGE - 1, LARGE] {
+        let (site, vnode) = start().await;
+        write(&vnode, "a", OLD_MS, 20_000, v).await;
+        vnode.migrate(Direction::ToCold).await.unwrap();
+        write(&vnode, "a", OLD_MS + 5, 1, 1).await;
+        for _ in 0..2 {
+            assert_eq!(has_misfit(&vnode).await, v == LARGE);
+            vnode.flush().await.unwrap();
+        }
+        write(&vnode, "a", OLD_MS + 6, 1, LARGE).await;
+        assert!(has_misfit(&vnode).await);
+        assert_eq!(site.store.requests().gets, 0);
+        vnode.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn only_visible_values_forbid_a_change_of_type_wherever_they_are() {
+    let ((_site, vnode), mut chance) = (start().await, ChaCha8Rng::seed_from_u64(1));
+    let (mut values, mut outcomes) = (BTreeMap::<(&str, i64), i32>::new(), [0, 0]);
+    for step in 0..150 {
+        let (table, first) =
+            (["a", "b"][chance.random_range(0..2_usize)], OLD_MS + chance.random_range(0..4_i64));
+        match chance.random_range(0..10) {
+            0..=4 => {
+                let v = if chance.random_ratio(1, 4) { LARGE } else { 1 };
+                write(&vnode, table, first, 2, v).await;
+                values.extend([((table, first), v), ((table, first + 1), v)]);
+            }
+            5 => {
+                delete(&vnode, DeleteTarget::Stable(METER), first, 2).await;
+                values.retain(|(_, tick), _| !(first..first + 2).contains(tick));
+            }
+            6 => {
+                vnode.drop_tables(vec![DropTable { name: table.into(), if_exists: true }]).await.unwrap();
+                values.retain(|(name, _), _| *name != table);
+            }
+            7 | 8 => vnode.flush().await.unwrap(),
+            _ => {
+                vnode.migrate(Direction::ToCold).await.unwrap();
+            }
+        }
+        let expected = values.values().any(|v| *v == LARGE);
+        assert_eq!(has_misfit(&vnode).await, expected, "step {step}");
+        outcomes[usize::from(expected)] += 1;
+    }
+    assert!(outcomes.iter().all(|count| *count >= 10), "{outcomes:?}");
     vnode.close().await.unwrap();
 }

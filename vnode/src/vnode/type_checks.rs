@@ -141,8 +141,8 @@ fn watch(
     (state.store.snapshot(), watched)
 }
 
-/// Rows that cannot be searched refuse the change, because the mnode would retry any other error. A fault of the cold store
-/// keeps its code.
+/// Rows that cannot be searched refuse the change, because the mnode would retry any other error. The engine gives clients a
+/// retryable code instead. A fault of the cold store keeps its code.
 async fn with_search_timeout<T>(search: BoxFuture<'_, Result<T>>, has_remote_files: bool) -> Result<T> {
     let too_long = || format!("that takes more than {} s", SEARCH_MAX.as_secs());
     match tokio::time::timeout(SEARCH_MAX, search).await {

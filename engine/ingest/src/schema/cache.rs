@@ -5,7 +5,7 @@ use std::hash::BuildHasher as _;
 use std::sync::{Arc, Weak};
 
 use hashbrown::{DefaultHashBuilder, HashTable};
-use model::{Code, ColumnDef, ColumnId, DataType, Error, ErrorReason, StableInfo, TableSchema, TableUid};
+use model::{Code, ColumnDef, ColumnId, DataType, Error, StableInfo, TableSchema, TableUid};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::DefaultLifecycle;
 
@@ -76,9 +76,7 @@ impl SchemaCache {
     /// rejected with `reason`, and ask for no schema change.
     pub fn refuse(&self, table: TableUid, column: &ColumnDef, reason: Error, now_ns: i64) {
         let obstacle = match reason.code() {
-            Code::LossyTypeChange if reason.reason() != Some(ErrorReason::ValuesUnchecked) => {
-                Obstacle::LargeIntegers
-            }
+            Code::LossyTypeChange => Obstacle::LargeIntegers,
             _ => Obstacle::Refused(Arc::new(reason)),
         };
         self.obstacles.insert(key(table, column), (obstacle, now_ns.saturating_add(REFUSAL_NS)));
@@ -145,24 +143,4 @@ fn name_at(schema: &TableSchema, number: u16) -> &str {
     let number = usize::from(number);
     let column = schema.columns.get(number).or_else(|| schema.tags.get(number - schema.columns.len()));
     column.map_or("", |column| &column.name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_change_whose_values_were_not_checked_keeps_its_cause() {
-        let (cache, column) = (SchemaCache::default(), ColumnDef::column(ColumnId(2), "v", DataType::BigInt));
-        let obstacle_after = |reason: Error| {
-            cache.refuse(TableUid(7), &column, reason, 0);
-            cache.obstacle(TableUid(7), &column, 0)
-        };
-        let unchecked = ErrorReason::ValuesUnchecked.error("timeout");
-        assert!(matches!(obstacle_after(unchecked), Some(Obstacle::Refused(_))));
-        assert!(matches!(
-            obstacle_after(column.lossy_change(DataType::Double)),
-            Some(Obstacle::LargeIntegers)
-        ));
-    }
 }

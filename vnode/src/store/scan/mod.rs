@@ -6,7 +6,8 @@
 //! and `newest` selects those that are worth reading ahead. The rows pass the `row_filter`, `coalesce` combines what is
 //! left, and `output` adds the `tag_columns`. `pruning` skips rows by statistics and for ORDER BY .. LIMIT. `stream` adapts
 //! the scanner to DataFusion, and `block_scan` to subscriptions. For files in the cold tier, `remote` limits how far a scan
-//! reads ahead, and `superseded` leaves out what LAST does not need.
+//! reads ahead, and `superseded` leaves out what LAST does not need. `outliers` finds the files that the check of a new
+//! column type must read.
 
 mod admission;
 mod bitmask;
@@ -24,6 +25,7 @@ mod memtable_source;
 mod merge;
 mod merge_groups;
 mod newest;
+mod outliers;
 mod output;
 mod overlap;
 mod plan;
@@ -52,6 +54,7 @@ pub use last_rows::LastCacheLoad;
 pub(crate) use memtable_source::Chain;
 pub(crate) use memtable_source::MemtableSource;
 pub(crate) use merge::{Merge, Source};
+pub(crate) use outliers::{IntegerLimits, Outliers};
 pub use plan::ScanPlan;
 pub(crate) use plan::SourceRange;
 #[cfg(test)]
