@@ -7,7 +7,7 @@ use client::Code;
 use super::rows::START_MS;
 use super::site::{Site, failure, total};
 use super::store::Store;
-use crate::cluster::http::{post, status};
+use crate::cluster::http::{get, post, status};
 use crate::support::{number, query, wait_for};
 
 /// A server with the empty database `d`.
@@ -60,4 +60,37 @@ async fn a_value_that_needs_the_store_is_not_rejected_in_an_outage() {
 
     site.store.set_mounted(true);
     wait_for("the value is stored", || async { write(&site, "", "m,host=a w=0.5") == 204 }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn influxql_shows_the_schema_and_reads_recent_points_without_the_store() {
+    let site = site().await;
+    // Few points have no block sums.
+    let old = [("m,host=a", "x=1", 500), ("m,host=b", "x=1,y=1", 3), ("retired,host=c", "z=1", 3)];
+    for (series, fields, count) in old {
+        assert_eq!(write(&site, "", &history(series, fields, count)), 204);
+    }
+    assert_eq!(write(&site, "&rp=year", &history("m,host=a", "mean=1", 3)), 204);
+    query(&site.db, "SSMIGRATE DATABASE d").await;
+    assert_eq!(total(&site.db, "remote_files").await, 2);
+    assert_eq!(write(&site, "", &format!("m,host=a x=2\nretired,host=c z=2 {}", START_MS + 500)), 204);
+    assert_eq!(write(&site, "&rp=week", "m,host=a peak=1"), 204);
+    let requests = total(&site.db, "requests").await;
+    site.store.set_mounted(false);
+    for (statement, expected) in [
+        ("SHOW MEASUREMENTS", r#"[["m"],["retired"]]"#),
+        ("SHOW SERIES", r#"[["m,host=a"],["m,host=b"],["retired,host=c"]]"#),
+        ("SHOW TAG KEYS FROM retired", r#"[["host"]]"#),
+        ("SHOW TAG VALUES FROM m WITH KEY = host", r#"[["host","a"],["host","b"]]"#),
+        ("SHOW FIELD KEYS FROM m", r#"["x","float"],["y","float"]]"#),
+        ("SHOW FIELD KEYS FROM retired", r#"[["z","float"]]"#),
+        ("SHOW FIELD KEYS FROM week.m", r#"[["peak","float"]]"#),
+        ("SHOW RETENTION POLICIES", r#"["year","#),
+        ("SELECT * FROM m WHERE time > now() - 1h", r#"["time","host","x"]"#),
+    ] {
+        let encoded = statement.replace('=', "%3D").replace('>', "%3E").replace(' ', "+");
+        let answer = get(&site.server, &format!("/query?db=d&q={encoded}"));
+        assert!(answer.contains(expected), "{statement}: {answer}");
+    }
+    assert_eq!(total(&site.db, "requests").await, requests);
 }

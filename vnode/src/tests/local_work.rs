@@ -129,3 +129,20 @@ async fn only_visible_values_forbid_a_change_of_type_wherever_they_are() {
     assert!(outcomes.iter().all(|count| *count >= 10), "{outcomes:?}");
     vnode.close().await.unwrap();
 }
+
+#[tokio::test]
+async fn the_last_time_of_a_table_is_in_its_stub() {
+    let (site, vnode) = start().await;
+    // Too few rows for a block, and rows that a late one overlaps.
+    for (table, count) in [("a", 2), ("b", 600)] {
+        write(&vnode, table, OLD_MS, count, 1).await;
+    }
+    vnode.migrate(Direction::ToCold).await.unwrap();
+    write(&vnode, "b", OLD_MS + 5, 1, 2).await;
+    delete(&vnode, DeleteTarget::Stable(METER), OLD_MS, 1).await;
+    let (vnode, found, has_downloaded) =
+        ask(&site, vnode, "SELECT tbname, LAST_ROW(ts) FROM meter GROUP BY tbname").await;
+    let first = START_MS + OLD_MS;
+    assert_eq!((found, has_downloaded), (format!("a {}, b {}", first + 1, first + 599), false));
+    vnode.close().await.unwrap();
+}

@@ -122,7 +122,7 @@ pub(super) async fn field_keys(cx: &Context, show: &Show, output: &mut Output) -
             // The search for the fields of a policy also shows whether it has rows.
             if measurement.has_policies() || has_rows(cx, measurement, searched).await? {
                 let mut schema = measurement.schema();
-                source::keep_fields_of_policy(cx, measurement, &mut schema, TimeRange::ALL).await?;
+                source::keep_fields_of_policy(cx, measurement, &mut schema).await?;
                 name = &measurement.name;
                 fields.append(&mut schema.fields);
             }

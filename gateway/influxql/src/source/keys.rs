@@ -14,6 +14,7 @@ use query::ast::{BinaryOp, Expr};
 use super::batches::Batches;
 use super::lookup::warn_of_named_policies;
 use super::measurement::Measurement;
+use super::stored::{has_rows, remote_and_local};
 use super::{condition, tree};
 use crate::context::Context;
 use crate::plan::{Checked, Schema, TimeRange};
@@ -46,9 +47,11 @@ pub(crate) async fn schema(cx: &Context, measurements: &[Measurement], select: &
     merged = Schema::default();
     for measurement in measurements {
         let mut own = measurement.schema();
-        if has_wildcard {
-            // Within a shard, InfluxDB lists a field also where it has no values.
-            keep_fields_of_policy(cx, measurement, &mut own, select.reach.whole_weeks()).await?;
+        if has_wildcard && measurement.has_policies() {
+            // Within a shard, InfluxDB lists a field also where it has no values. That is not worth a download.
+            let [_, local] = remote_and_local(cx, measurement, select.reach.whole_weeks());
+            let [remote, _] = remote_and_local(cx, measurement, select.reach);
+            remove_without_values(cx, measurement, &mut own, &[local, remote]).await?;
         }
         let hiding = own.fields.keys().filter(|name| shared.contains(*name)).cloned().collect();
         for name in without_values(cx, measurement, hiding, select.reach).await? {
@@ -66,18 +69,34 @@ pub(crate) async fn schema(cx: &Context, measurements: &[Measurement], select: &
     Ok(merged)
 }
 
-/// Removes the fields that may be those of other policies, because they have no value in this one within `time`.
+/// Removes the fields that may be those of other policies, because they have no value in this one. A policy whose points may be
+/// in the cold store keeps them all, because stubs do not tell which series has which field.
 pub(crate) async fn keep_fields_of_policy(
     cx: &Context,
     measurement: &Measurement,
     schema: &mut Schema,
-    time: TimeRange,
 ) -> Result<()> {
-    if measurement.has_policies() {
-        for name in without_values(cx, measurement, schema.fields.keys().cloned().collect(), time).await? {
-            schema.fields.remove(&name);
+    let [remote, local] = remote_and_local(cx, measurement, TimeRange::ALL);
+    if measurement.has_policies() && !has_rows(cx, measurement, remote).await? {
+        remove_without_values(cx, measurement, schema, &[local]).await?;
+    }
+    Ok(())
+}
+
+/// Removes the fields that have no value in any of `times`.
+async fn remove_without_values(
+    cx: &Context,
+    measurement: &Measurement,
+    schema: &mut Schema,
+    times: &[TimeRange],
+) -> Result<()> {
+    let mut missing: BTreeSet<String> = schema.fields.keys().cloned().collect();
+    for time in times {
+        if !time.is_empty() {
+            missing = without_values(cx, measurement, missing, *time).await?;
         }
     }
+    schema.fields.retain(|name, _| !missing.contains(name));
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use arrow::array::Array as _;
 use model::Result;
 use model::invariant::Invariant as _;
 use query::ast::Select;
@@ -17,14 +18,33 @@ use crate::plan::TimeRange;
 /// Above this many tables, a query reads all of the super table instead of naming them.
 const NAMED_TABLES_MAX: usize = 1_000;
 
+/// Divides `time` into the part whose points may be in the cold store, and the rest. Either can be empty.
+pub(super) fn remote_and_local(cx: &Context, measurement: &Measurement, time: TimeRange) -> [TimeRange; 2] {
+    let tick = measurement.database.options.first_local_tick(cx.now_ns);
+    let first = tick.map_or(i64::MIN, |tick| tick.saturating_mul(measurement.ns_per_tick()));
+    [TimeRange { last: first.saturating_sub(1), ..TimeRange::ALL }, TimeRange { first, ..TimeRange::ALL }]
+        .map(|part| part.intersect(time))
+}
+
 /// Whether the measurement has a point within `time`.
 pub(crate) async fn has_rows(cx: &Context, measurement: &Measurement, time: TimeRange) -> Result<bool> {
-    let mut conditions = tree::given_time_bounds(measurement, time)?;
-    conditions.extend(condition::in_policy(measurement));
-    let select = tree::select(measurement, vec![tree::time_column(measurement)?], conditions);
-    let mut batches =
-        Batches::start(cx, measurement, tree::query(select, Vec::new(), false, Some(1))).await?;
-    Ok(batches.next_batch().await?.is_some())
+    let ([remote, local], column) =
+        (remote_and_local(cx, measurement, time), tree::time_column(measurement)?);
+    // Any row is found soonest, but the last time of a remote file needs no download.
+    let last = tree::call("last_row", vec![column.clone()]);
+    for (time, item, limit) in [(local, column, Some(1)), (remote, last, None)] {
+        if time.is_empty() {
+            continue;
+        }
+        let mut conditions = tree::given_time_bounds(measurement, time)?;
+        conditions.extend(condition::in_policy(measurement));
+        let query = tree::query(tree::select(measurement, vec![item], conditions), Vec::new(), false, limit);
+        let batch = Batches::start(cx, measurement, query).await?.next_batch().await?;
+        if batch.is_some_and(|batch| batch.columns().iter().any(|times| times.is_valid(0))) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Removes the tables without a point within `time`.

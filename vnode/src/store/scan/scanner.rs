@@ -397,6 +397,11 @@ impl Scan {
             // Block sums need whole blocks, and several rows can have the same time.
             inputs.remove(superseded, self.summing.is_none() && self.projection.key == KeyKind::None);
         }
+        if let Some(summing) = &self.summing {
+            inputs.take_rows(&mut |rows, range| {
+                summing.take_last_times(rows, range, &mut self.output, &self.held)
+            })?;
+        }
         Ok(Some(inputs))
     }
 

@@ -71,6 +71,16 @@ impl MergeInputs {
         self.files.retain(|rows| !rows.ranges.is_empty());
     }
 
+    /// Lets `take` remove rows from each file.
+    pub(super) fn take_rows(
+        &mut self,
+        take: &mut dyn FnMut(&mut FileRows, &SourceRange) -> Result<()>,
+    ) -> Result<()> {
+        self.files.iter_mut().try_for_each(|rows| take(rows, &self.range))?;
+        self.files.retain(|rows| !rows.ranges.is_empty());
+        Ok(())
+    }
+
     /// Divides the rows so that as few as possible are merged.
     pub(super) fn into_parts(mut self, plan: &ScanPlan, output: &Output) -> Result<VecDeque<Part>> {
         let mut direct = if self.files.len() == 1 && self.memtables.is_empty() {

@@ -12,7 +12,7 @@ use query::source::{BlockSum, LatestRows, Summand, SummedBlocks, TimeRange};
 
 use super::output::Output;
 use super::plan::{BATCH_ROWS, SourceRange};
-use super::row_ranges::FileRows;
+use super::row_ranges::{FileRows, table_time};
 use crate::store::cache::CacheHits;
 use crate::store::file::{OpenFile, RowRange};
 use crate::store::format::block_sums::converted;
@@ -81,6 +81,36 @@ impl Summing {
             return Ok(());
         };
         let blocks = self.take_summed(&rows.file, rows.data.meta.last_version, &mut rows.ranges, range)?;
+        self.emit(blocks, range, output, held)
+    }
+
+    /// If only the last time of each table is needed, emits those that the table index of a remote file has, and removes their
+    /// tables from `rows`. These need no merge: another version of a row has the same time.
+    pub(super) fn take_last_times(
+        &self,
+        rows: &mut FileRows,
+        range: &SourceRange,
+        output: &mut Output,
+        held: &Reservation,
+    ) -> Result<()> {
+        if !self.newest || !self.summands.is_empty() || !rows.data.is_remote() {
+            return Ok(());
+        }
+        let Ok(held) = held.another(BlockSumsReader::bytes(rows.ranges.len(), 0).saturating_mul(2)) else {
+            return Ok(());
+        };
+        let (file, version, mut blocks) = (&rows.file, rows.data.meta.last_version, AggregatedBlocks::new(0));
+        rows.ranges.retain(|RowRange { table, .. }| {
+            let Some(time) = table_time(file, *table) else { return true };
+            let last = TimeRange { first: time.last_inclusive, ..time };
+            let is_visible =
+                range.time.contains(last.first) && !range.deletions.hide_any(*table, version, last);
+            if is_visible && blocks.tables.last() != Some(table) {
+                blocks.push(*table, 1, last, &[]);
+            }
+            !is_visible
+        });
+        output.expect(blocks.tables.iter().copied());
         self.emit(blocks, range, output, held)
     }
 
