@@ -39,7 +39,9 @@ impl Engine {
             ("sweep_note", Kind::Text),
             ("remote_files", Kind::Big),
             ("remote_bytes", Kind::Big),
+            ("store_id", Kind::Text),
         ]);
+        let store_id = self.metadata().store_id().map(|id| format!("{id:016x}"));
         for (dnode, answer) in self.tier_reports().await {
             match answer {
                 Ok(tier) => table.push([
@@ -58,6 +60,7 @@ impl Engine {
                     tier.sweep_note.into(),
                     tier.remote_files.into(),
                     tier.remote_bytes.into(),
+                    store_id.clone().into(),
                 ]),
                 Err(error) => {
                     table.push_named(&[("dnode_id", dnode.0.into()), ("last_error", error.message().into())]);
