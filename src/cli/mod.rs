@@ -187,7 +187,11 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Import(args) => block_on(tool_transfer::import(args)),
         Command::Export(args) => block_on(tool_transfer::export(args)),
         Command::Backup(args) => block_on(tool_admin::backup(args)),
-        Command::Restore(args) => block_on(tool_offline::restore(args)),
+        Command::Restore(args) => {
+            let tiering =
+                args.to_cold_store.then(|| serve::cold_store(args.config.as_deref())).transpose()?;
+            block_on(tool_offline::restore(args, tiering))
+        }
         Command::Recover(args) => tool_offline::recover(&args),
         Command::Integration(args) => block_on(tool_admin::integration(args)),
         Command::Source(args) => block_on(tool_admin::source(args)),
@@ -312,6 +316,7 @@ mod tests {
             "backup s3://b/p --list -o json --s3-endpoint http://x --s3-instance-credentials",
             "backup d --verify",
             "restore d --data-dir x --until 2026-03-01T08:00:00Z --backup 2",
+            "restore d --data-dir x --to-cold-store --config f",
             "wal verify p",
             "wal dump p",
             "wal repair p",
@@ -346,6 +351,7 @@ mod tests {
             "backup d --keep 0",
             "backup d --list --keep 1",
             "restore d",
+            "restore d --data-dir x --config f",
             "restore d --data-dir x --until yesterday",
             "demo --http 127.0.0.1:0",
             "demo --keep --http off",

@@ -1,11 +1,13 @@
 //! `tidemark serve`.
 
 use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Limits;
 use model::{Code, Error, Result};
+use node::local::tier::Tiering;
 use query::engine::EngineSettings;
 use routing::SystemClock;
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,7 +22,7 @@ use super::running::Server;
 
 /// Loads the settings, and applies those that must precede the process's second thread.
 pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
-    let config = load(args)?;
+    let config = load(args.config.as_deref(), args.settings.clone())?;
     super::allocator::configure(config.query_memory_bytes.value);
     Ok(config)
 }
@@ -108,13 +110,21 @@ async fn asked(held: &mut Option<HeldClock>) -> ClockChange {
     }
 }
 
-fn load(args: &ServeArgs) -> Result<Config> {
+/// The cold store of a server that is started with this configuration file and environment. Makes no request.
+pub(crate) fn cold_store(file: Option<&Path>) -> Result<Tiering> {
+    load(file, Layer::default())?.tiering.open()?.ok_or_else(|| {
+        Error::with(Code::InvalidConfig, "--to-cold-store needs tiering.url")
+            .hint("pass the server's configuration file with --config, or set TIDEMARK_TIERING_URL")
+    })
+}
+
+fn load(file: Option<&Path>, flags: Layer) -> Result<Config> {
     let mut layers = Vec::new();
-    if let Some(path) = &args.config {
+    if let Some(path) = file {
         layers.push((Origin::File, Layer::from_file(path)?));
     }
     layers.push((Origin::Environment, Layer::from_environment(|name| std::env::var(name).ok())?));
-    layers.push((Origin::Flag, args.settings.clone()));
+    layers.push((Origin::Flag, flags));
     Config::merge(layers)
 }
 

@@ -59,7 +59,10 @@ mod wire;
 
 pub use arrays::value_array;
 pub use blocking::set_memory_release;
-pub use checkpoint::{ExportedCheckpoint, RestoredVnode, VnodeRestore, rescue_child, restore};
+pub use checkpoint::{
+    ExportedCheckpoint, RestoredVnode, VnodeRestore, files_past_keep_local, rescue_child, restore,
+    restore_with_stubs,
+};
 pub use digest::Digest;
 pub use discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
 pub use expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};

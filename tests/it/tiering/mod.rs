@@ -10,6 +10,7 @@ mod outage;
 mod ports;
 mod proxy;
 mod readers;
+mod restore;
 mod rows;
 mod site;
 mod store;
@@ -70,6 +71,7 @@ in_buckets!(
     faults::faults_of_the_store_damage_nothing,
     faults::moves_queries_and_backups_outlast_a_fault_in_fifty_requests,
     faults::no_output_shows_a_credential,
+    restore::a_drill_needs_no_room_for_remote_files_and_keeps_to_its_prefix,
 );
 
 slowly_in_buckets!(

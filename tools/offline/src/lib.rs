@@ -11,6 +11,7 @@ mod restore;
 mod verify;
 mod wal;
 
+use node::local::tier::Tiering;
 use tool_common::CommandFuture;
 
 pub use self::recover::{RecoverArgs, run as recover};
@@ -18,10 +19,10 @@ pub use self::restore::RestoreArgs;
 pub use self::verify::{VerifyArgs, run as verify};
 pub use self::wal::{WalArgs, run as wal};
 
-/// Runs `tidemark restore`.
+/// Runs `tidemark restore`. With `tiering`, old data files go to that cold store.
 #[inline(never)]
-pub fn restore(args: RestoreArgs) -> CommandFuture {
-    Box::pin(restore::run(args))
+pub fn restore(args: RestoreArgs, tiering: Option<Tiering>) -> CommandFuture {
+    Box::pin(restore::run(args, tiering))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::checkpoint::Checkpoints;
 use crate::cold::{ColdTier, TierOptions};
 use crate::replica::Replica;
 use crate::status::{Direction, Migrated};
-use crate::store::{BucketKey, CompactionProgress, CompactionScope, Moved, bucket_range};
+use crate::store::{BucketKey, CompactionProgress, CompactionScope, Moved, is_old};
 
 /// The timer looks for due buckets at least this often.
 const SURVEY_PERIOD_MAX: Duration = Duration::from_secs(30);
@@ -270,12 +270,6 @@ impl Mover {
             || Error::with(Code::TieringNotConfigured, format_args!("vgroup={}", self.replica.vgroup));
         self.tier.as_ref().ok_or_else(missing)
     }
-}
-
-/// Whether the bucket ended more than SS_KEEPLOCAL ago.
-fn is_old(options: &DatabaseOptions, (_, bucket): BucketKey, now_ns: i64) -> bool {
-    let last = bucket_range(bucket, options.duration_ticks()).last_inclusive;
-    options.first_local_tick(now_ns).is_some_and(|first| last < first)
 }
 
 struct StopOnDrop(Arc<CompactionProgress>);

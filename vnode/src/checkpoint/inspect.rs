@@ -32,7 +32,18 @@ pub(crate) fn inspect(
     vgroup: Option<VgroupId>,
     writers: Writers,
 ) -> Result<Recovery> {
-    let checked = file.read(writers).and_then(|contents| {
+    inspect_contents(file.read(writers), file, disk, dir, vgroup)
+}
+
+/// Like [`inspect`], with what was `read` from the file.
+pub(super) fn inspect_contents(
+    read: Result<Option<Contents>>,
+    file: &CheckpointFile,
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    vgroup: Option<VgroupId>,
+) -> Result<Recovery> {
+    let checked = read.and_then(|contents| {
         if let Some(Contents { header, .. }) = &contents {
             check_owner(file, header, vgroup)?;
             check_current(disk, dir, header).map_err(|error| file.named(&error))?;

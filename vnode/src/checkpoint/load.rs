@@ -1,5 +1,6 @@
 //! Loads a vnode's state from its checkpoint. If that is lost, the state starts empty and the whole WAL is replayed.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -7,9 +8,10 @@ use model::{Code, DatabaseInfo, Error, Result, Version, VgroupId};
 use wal::{Disk, StdDisk};
 
 use super::format::FORMAT;
+use super::inspect::inspect_contents;
 use super::tables::Contents;
-use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers, inspect};
-use crate::cold::ColdTier;
+use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers};
+use crate::cold::{ColdTier, RemoteFile};
 use crate::options::VnodeOptions;
 use crate::state::{RowNumbers, VnodeState};
 use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
@@ -50,11 +52,23 @@ impl Loading {
 
     /// Blocks.
     pub(crate) fn load(self) -> Result<Loaded> {
+        self.load_with_stubs(&BTreeMap::new())
+    }
+
+    /// Like [`load`](Self::load), if stubs have replaced the files with these names since the checkpoint was written. The
+    /// caller must then replace the checkpoint.
+    pub(super) fn load_with_stubs(self, stubs: &BTreeMap<String, RemoteFile>) -> Result<Loaded> {
         let made = self.disk.create_dir_all(&self.dir);
         made.map_err(|e| {
             Error::with(Code::Io, format!("cannot create directory {}: {e}", self.dir.display())).caused_by(e)
         })?;
-        match inspect(&self.file, &self.disk, &self.dir, Some(self.vgroup), Writers::Excluded)? {
+        let mut read = self.file.read(Writers::Excluded);
+        if let Ok(Some(contents)) = &mut read {
+            for file in &mut contents.header.manifest.files {
+                file.remote = stubs.get(&file.name).copied().or(file.remote);
+            }
+        }
+        match inspect_contents(read, &self.file, &self.disk, &self.dir, Some(self.vgroup))? {
             Recovery::FromCheckpoint(contents) => self.restore(*contents),
             Recovery::FromLog => self.empty(),
             Recovery::Rebuild(cause) => {

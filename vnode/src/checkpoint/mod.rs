@@ -33,6 +33,6 @@ pub(crate) use held::holds_unread;
 pub(crate) use inspect::{Recovery, inspect};
 pub(crate) use load::Loading;
 pub use rescue::rescue_child;
-pub use restore::{RestoredVnode, VnodeRestore, restore};
+pub use restore::{RestoredVnode, VnodeRestore, files_past_keep_local, restore, restore_with_stubs};
 pub(crate) use snapshot::{Header, Snapshot};
 pub(crate) use writer::Checkpoints;

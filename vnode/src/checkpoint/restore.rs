@@ -1,21 +1,24 @@
 //! Makes a vnode's directory from the files of backups. Everything here blocks.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use model::backup::version_after_restore;
-use model::{Code, DatabaseInfo, Epoch, Error, Result, StableInfo, Version, VgroupId};
+use model::{Code, DatabaseInfo, DatabaseOptions, Epoch, Error, Result, StableInfo, Version, VgroupId};
 use parking_lot::RwLock;
 use raft::{RestoreSource, RestoredLog};
 use wal::{Disk, Kind};
 
 use super::grace::Grace;
 use super::load::Loaded;
-use super::{CheckpointFile, Header, Loading, Snapshot};
+use super::{CheckpointFile, Header, Loading, Snapshot, Writers};
+use crate::cold::RemoteFile;
 use crate::options::VnodeOptions;
 use crate::record::{OffsetRecord, OwnerRecord};
 use crate::replica::Schemas;
 use crate::state::{JUMP_ROWS, VnodeState};
-use crate::store::VnodeMemory;
+use crate::store::{FileMeta, VnodeMemory, is_old};
 
 /// The replay flushes whenever its rows approach this size.
 const MEMORY_BYTES: usize = 512 << 20;
@@ -54,13 +57,47 @@ pub struct RestoredVnode {
     pub stables: Vec<Arc<StableInfo>>,
 }
 
+/// The data files of the checkpoint in `dir` that were past SS_KEEPLOCAL at `time_ns`. They need not be in `dir` yet.
+///
+/// # Errors
+/// I/O errors; [`Code::Damaged`].
+pub fn files_past_keep_local(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    options: &DatabaseOptions,
+    time_ns: i64,
+) -> Result<Vec<FileMeta>> {
+    if options.ss_keep_local_minutes.is_none() {
+        return Ok(Vec::new());
+    }
+    let contents = CheckpointFile::new(Arc::clone(disk), dir).read(Writers::Excluded)?;
+    let Some(contents) = contents else { return Ok(Vec::new()) };
+    let (applied, mut files) = (contents.header.applied(), contents.header.manifest.files);
+    files.retain(|file| {
+        Some(file.last_version) <= applied && is_old(options, (file.owner, file.bucket), time_ns)
+    });
+    Ok(files)
+}
+
 /// Replays the WAL into a new checkpoint, pads the WAL, and makes dnode 1 the only replica. Blocks for long.
 ///
 /// # Errors
 /// I/O errors; [`Code::Damaged`]; [`Code::TimeNotCovered`] if a split took the rows away before they were backed up.
 pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredVnode> {
+    restore_with_stubs(disk, restore, &BTreeMap::new())
+}
+
+/// Like [`restore`], if [stubs have replaced](crate::store::replace_by_stub) the data files with these names.
+///
+/// # Errors
+/// As [`restore`].
+pub fn restore_with_stubs(
+    disk: &Arc<dyn Disk>,
+    restore: &VnodeRestore,
+    stubs: &BTreeMap<String, RemoteFile>,
+) -> Result<RestoredVnode> {
     let VnodeRestore { vgroup, database, source, used_next, epoch, keeps_damaged_files } = restore;
-    let loaded = load(disk, restore)?;
+    let loaded = loading(disk, restore).load_with_stubs(stubs)?;
     if let Some(damage) = loaded.state.store.damage().filter(|_| !keeps_damaged_files) {
         return Err(damage);
     }
@@ -110,6 +147,10 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
 }
 
 pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loaded> {
+    loading(disk, restore).load()
+}
+
+fn loading(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Loading {
     let VnodeRestore { vgroup, database, source, .. } = restore;
     let options = VnodeOptions {
         vgroup: *vgroup,
@@ -122,7 +163,7 @@ pub(super) fn load(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<Loade
         readers: None,
         cold: None,
     };
-    Loading::new(&options, disk).load()
+    Loading::new(&options, disk)
 }
 
 fn flush(state: &Arc<RwLock<VnodeState>>) -> Result<()> {

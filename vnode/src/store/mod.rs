@@ -76,7 +76,7 @@ pub(crate) use cut_offs::ZonePolicies;
 pub(crate) use discard::VerifiedFile;
 pub use discard::{bucket_in_name, data_file_name};
 pub(crate) use file::{DataFile, Moved, check_manifest_is_current, io_error};
-pub use file::{open_remote, verify_file};
+pub use file::{open_remote, replace_by_stub, verify_file};
 pub use flush::{FlushJob, FlushOutcome, SchemaSource};
 pub use format::encode::CompressionLevels;
 pub use integrity::DamagedFile;
@@ -89,6 +89,7 @@ pub use rows::{FoundTables, Selection, TableDirectory};
 pub(crate) use rows::{bucket_of, bucket_range};
 pub(crate) use scan::{BlockScan, FileList, IntegerLimits, Outliers};
 pub use scan::{LastCacheLoad, ScanPlan, StoreSnapshot};
+pub(crate) use tiering::is_old;
 
 /// Writes stall once memtables take this multiple of BUFFER: one memtable fills while another is flushed.
 const BUFFERS_MAX: usize = 2;

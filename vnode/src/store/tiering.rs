@@ -3,13 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::Version;
+use model::{DatabaseOptions, Version};
 use query::source::TimeRange;
 
 use super::Store;
 use super::compaction::{BucketKey, local_runs, needs_compaction};
 use super::file::{DataFile, Moved, owner_files};
 use super::manifest::Tombstone;
+use super::rows::bucket_range;
+
+/// Whether the bucket ended more than SS_KEEPLOCAL ago.
+pub(crate) fn is_old(options: &DatabaseOptions, (_, bucket): BucketKey, now_ns: i64) -> bool {
+    let last = bucket_range(bucket, options.duration_ticks()).last_inclusive;
+    options.first_local_tick(now_ns).is_some_and(|first| last < first)
+}
 
 impl Store {
     /// The buckets with local files that would make one of at least `bytes_min`, each with its newest generation.

@@ -1,7 +1,7 @@
 //! Turns the copied files of backups into the data directory of a new single node.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -11,6 +11,7 @@ use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId, is_far_ahea
 use raft::RestoreSource;
 use routing::{DATA_FORMAT, SystemClock, keep_minutes};
 use vnode::VnodeRestore;
+use vnode::cold::{ObjectName, RemoteFile};
 use wal::{Disk, StdDisk};
 
 use super::clocks::time_text;
@@ -29,34 +30,65 @@ use crate::local::scratch::{blocking, io_error};
 pub fn finish_restore<'a>(staged: &'a Path, plan: &'a RestorePlan) -> BoxFuture<'a, Result<RestoreReport>> {
     Box::pin(async move {
         let (staged, plan, now_ns) = (staged.to_owned(), plan.clone(), SystemClock::default().now_ns());
-        blocking(move || finish(&staged, &plan, now_ns)).await
+        blocking(move || finish(Unfinished::read(staged, plan, now_ns)?, &Stubs::new())).await
     })
 }
 
-fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreReport> {
-    let disk: Arc<dyn Disk> = Arc::new(StdDisk);
-    let source = |id: u32| {
-        let later_logs = plan.groups.get(&id).into_iter().flat_map(|group| &group.later_logs);
-        let later_logs = later_logs.map(|log| staged.join(log)).collect();
-        let until = plan.groups.get(&id).and_then(|group| group.until);
-        RestoreSource { dir: staged.join(directory_of(id)), later_logs, until, now_ns }
-    };
-    let mut step_note = note_on_steps(&disk, &source(MNODE_GROUP))?;
-    let mnode =
-        MnodeRestore::read(&disk, source(MNODE_GROUP)).map_err(|error| plan.explain(MNODE_GROUP, error))?;
+/// By vgroup and name, the data files that stubs have replaced.
+pub(super) type Stubs = BTreeMap<VgroupId, BTreeMap<String, RemoteFile>>;
+
+/// A restore whose metadata has been read. That needs no data file, and changes the staged WAL, so it is done once.
+#[derive(Debug)]
+pub(super) struct Unfinished {
+    pub staged: PathBuf,
+    pub plan: RestorePlan,
+    pub disk: Arc<dyn Disk>,
+    /// The vgroups to restore.
+    pub vgroups: Vec<(VgroupId, Arc<DatabaseInfo>)>,
+    /// It becomes the identity of the restored server.
+    now_ns: i64,
+    mnode: MnodeRestore,
+    step_note: Option<String>,
+}
+
+impl Unfinished {
+    /// Blocks.
+    pub fn read(staged: PathBuf, plan: RestorePlan, now_ns: i64) -> Result<Self> {
+        let disk: Arc<dyn Disk> = Arc::new(StdDisk);
+        let source = source_of(MNODE_GROUP, &staged, &plan, now_ns);
+        let step_note = note_on_steps(&disk, &source)?;
+        let mnode = MnodeRestore::read(&disk, source).map_err(|error| plan.explain(MNODE_GROUP, error))?;
+        let vgroups = vgroups(mnode.state(), &plan)?;
+        Ok(Self { staged, plan, disk, vgroups, now_ns, mnode, step_note })
+    }
+}
+
+fn source_of(id: u32, staged: &Path, plan: &RestorePlan, now_ns: i64) -> RestoreSource {
+    let later_logs = plan.groups.get(&id).into_iter().flat_map(|group| &group.later_logs);
+    let later_logs = later_logs.map(|log| staged.join(log)).collect();
+    let until = plan.groups.get(&id).and_then(|group| group.until);
+    RestoreSource { dir: staged.join(directory_of(id)), later_logs, until, now_ns }
+}
+
+/// Blocks.
+pub(super) fn finish(unfinished: Unfinished, stubs: &Stubs) -> Result<RestoreReport> {
+    let Unfinished { staged, plan, disk, vgroups, now_ns, mnode, mut step_note } = unfinished;
+    let (staged, no_stubs) = (staged.as_path(), BTreeMap::new());
+    let is_tiered = vgroups.iter().any(|(_, database)| database.options.ss_keep_local_minutes.is_some());
     let mut ends = BTreeMap::new();
-    for (vgroup, database) in vgroups(mnode.state(), plan)? {
+    for (vgroup, database) in vgroups {
         let used_next = plan.groups.get(&vgroup.0).map(|group| group.used_next).unwrap_or_default();
         let restore = VnodeRestore {
             vgroup,
             database,
-            source: source(vgroup.0),
+            source: source_of(vgroup.0, staged, &plan, now_ns),
             used_next,
             epoch: mnode.epoch(),
             keeps_damaged_files: false,
         };
         step_note = step_note.or(note_on_steps(&disk, &restore.source)?);
-        let restored = vnode::restore(&disk, &restore).map_err(|error| match error.code() {
+        let restored = vnode::restore_with_stubs(&disk, &restore, stubs.get(&vgroup).unwrap_or(&no_stubs));
+        let restored = restored.map_err(|error| match error.code() {
             Code::TimeNotCovered => plan.not_covered(&format!("vgroup {vgroup} was being split")),
             _ => plan.explain(vgroup.0, error),
         })?;
@@ -79,6 +111,13 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
     write_format(&*disk, staged, DATA_FORMAT)?;
     let mut report = RestoreReport::new(&metadata, &changes, ends.len(), has_groups);
     report.notes.extend(plan.clock_warning.clone().or(step_note));
+    if is_tiered && stubs.is_empty() {
+        report.notes.push(format!(
+            "all files are local; with [tiering], the old ones move below {} in the cold store: \
+             if you delete this directory for good, delete that prefix too",
+            ObjectName::key_prefix(store_id_of(now_ns))
+        ));
+    }
     if is_far_ahead(plan.time_ns, now_ns) {
         report.notes.push(
             "the restored time is in the future: the server's clock was ahead, or this machine's is behind; \
@@ -87,6 +126,11 @@ fn finish(staged: &Path, plan: &RestorePlan, now_ns: i64) -> Result<RestoreRepor
         );
     }
     Ok(report)
+}
+
+/// The [store id](mnode::Metadata::store_id) of a server that is restored at `now_ns`.
+pub(super) const fn store_id_of(now_ns: i64) -> u64 {
+    now_ns.cast_unsigned()
 }
 
 /// A clock that was set back after the restored time may already have been ahead at that time.

@@ -14,6 +14,8 @@ use super::coverage::{self, Chain};
 
 /// Holds the WALs of later backups until they are joined.
 pub(super) const LATER_LOGS_DIR: &str = "tmp";
+/// Holds the data files in the directory of a vgroup.
+pub(super) const DATA_DIR: &str = "data";
 /// An error names only this many of the newest ranges.
 const RANGES_SHOWN_MAX: usize = 10;
 /// The snapshots of a backup are taken within this long after its time.
@@ -49,8 +51,18 @@ pub struct PlannedFile {
     pub path: PathBuf,
 }
 
+impl PlannedFile {
+    /// Whether it is a data file of a vgroup, and not a checkpoint or a part of a WAL.
+    #[must_use]
+    pub fn is_data(&self) -> bool {
+        self.path.parent().is_some_and(|dir| dir.ends_with(DATA_DIR))
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct PlannedGroup {
+    /// The restored time, or the time at which the data files were backed up if that was later.
+    pub files_ns: i64,
     pub later_logs: Vec<PathBuf>,
     pub until: Option<Until>,
     /// The highest version that any backup shows to be used, plus one.
@@ -170,6 +182,7 @@ impl RestorePlan {
             may_repeat_times: logs().any(|listing| clocks::may_repeat_times(listing, time_ns)),
         });
         let group = PlannedGroup {
+            files_ns: base.map_or(self.time_ns, |base| base.taken_ns.max(self.time_ns)),
             later_logs,
             until,
             used_next: Version(used.max().unwrap_or(0)),

@@ -24,6 +24,12 @@ pub struct RestoreArgs {
     /// Restore a backup even if it lacks some vgroups; the missing vgroups are offline afterwards
     #[arg(long)]
     pub(super) allow_partial: bool,
+    /// Put files that are past SS_KEEPLOCAL into the cold store, so that DIR needs no room for them
+    #[arg(long)]
+    pub to_cold_store: bool,
+    /// The server's configuration file, which names the cold store; TIDEMARK_TIERING_* overrides it
+    #[arg(long, value_name = "FILE", requires = "to_cold_store")]
+    pub config: Option<PathBuf>,
     #[command(flatten)]
     pub(super) destination: DestinationArgs,
 }

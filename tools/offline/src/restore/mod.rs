@@ -1,25 +1,30 @@
 //! `tidemark restore`: creates a data directory from a backup.
 
 mod args;
+mod cold;
+mod copier;
 
 use std::process::ExitCode;
 
-use backup::{Backup, Extraction, Repository, Staging};
+use backup::{Backup, Repository, Staging};
 use model::{Code, Error, Result};
+use node::local::tier::Tiering;
 use node::restore::{finish_restore, plan_restore};
-use tool_admin::backup::{Progress, counted, time_text};
+use tool_admin::backup::{counted, time_text};
 use tool_common::print::print_line;
 use tool_common::{Signals, note};
+
+use self::copier::Copier;
 
 pub use args::RestoreArgs;
 
 /// Runs `tidemark restore`.
-pub(crate) async fn run(args: RestoreArgs) -> Result<ExitCode> {
+pub(crate) async fn run(args: RestoreArgs, tiering: Option<Tiering>) -> Result<ExitCode> {
     let mut signals = Signals::new()?;
     // Dropping the work deletes the staging directory.
     tokio::select! {
         biased;
-        restored = Box::pin(restore(&args)) => restored.map(|()| ExitCode::SUCCESS),
+        restored = Box::pin(restore(&args, tiering)) => restored.map(|()| ExitCode::SUCCESS),
         () = signals.next() => {
             note("interrupted: nothing was restored");
             Ok(ExitCode::FAILURE)
@@ -27,7 +32,7 @@ pub(crate) async fn run(args: RestoreArgs) -> Result<ExitCode> {
     }
 }
 
-async fn restore(args: &RestoreArgs) -> Result<()> {
+async fn restore(args: &RestoreArgs, tiering: Option<Tiering>) -> Result<()> {
     let repository = args.destination.repository()?;
     let backups = load(&repository, args).await?;
     let listings: Vec<_> = backups.iter().map(|backup| backup.listing().clone()).collect();
@@ -38,17 +43,16 @@ async fn restore(args: &RestoreArgs) -> Result<()> {
             "restore the rest with --allow-partial, or find a complete backup with `tidemark backup --list` and pass it to --backup",
         ));
     }
-    let files = plan.files.iter().map(|planned| {
-        let backup =
-            backups.get(planned.backup).ok_or_else(|| Error::internal("the plan names an unknown backup"))?;
-        Ok(Extraction { backup, file: planned.file, path: &planned.path })
-    });
-    let files = files.collect::<Result<Vec<_>>>()?;
 
-    let staging = Staging::new(&args.data_dir)?;
-    repository.extract(&files, &staging, &Progress::new("restoring")).await?;
-    let report = finish_restore(staging.path(), &plan).await?;
-    staging.publish()?;
+    let copier = Copier::new(&repository, &backups, Staging::new(&args.data_dir)?, &plan.files)?;
+    let report = if let Some(tiering) = tiering {
+        cold::restore(copier, &plan, tiering).await?
+    } else {
+        copier.copy(&plan.files).await?;
+        let report = finish_restore(copier.staging.path(), &plan).await?;
+        copier.staging.publish()?;
+        report
+    };
 
     print_line(&format!(
         "restored {} with {} as of {} into {}",

@@ -44,5 +44,5 @@ pub(crate) use read_ahead::{ReadAhead, prefetch_rows};
 pub(crate) use read_history::LastRead;
 pub(crate) use reader::{Decoded, ReadOptions, RowRange, RowReader, trim_to_time};
 pub(crate) use remote::Moved;
-pub use remote::open_remote;
+pub use remote::{open_remote, replace_by_stub};
 pub(crate) use writer::{FileSpec, FileWriter};

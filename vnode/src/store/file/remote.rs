@@ -38,6 +38,27 @@ pub fn open_remote(
     RemoteContent::new(tier, &file.stub()?)
 }
 
+/// Uploads the local file `meta` in `dir`, writes its stub and deletes the file. Returns its new manifest entry. It does not
+/// wait for a manifest, so it suits only a directory that is discarded after a failure.
+///
+/// # Errors
+/// `ColdStoreUnavailable`, `Damaged`, or an I/O error.
+pub fn replace_by_stub(
+    tier: &Arc<ColdTier>,
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    meta: &FileMeta,
+) -> BoxFuture<'static, Result<FileMeta>> {
+    let (pages, path) = (Arc::new(PageCache::new(0)), dir.join(&meta.name));
+    let file = Arc::new(DataFile::new(Arc::clone(disk), dir, meta.clone(), &pages, Some(Arc::clone(tier))));
+    Box::pin(async move {
+        let stub = file.upload_paced(|_| Duration::ZERO).await?.into_file();
+        blocking(move || file.disk().remove(&path).map_err(|e| io_error("remove data file", &path, e)))
+            .await?;
+        Ok(stub.meta.clone())
+    })
+}
+
 /// A file in its new tier. It is durable, but no manifest lists it yet. Dropping this deletes it.
 #[derive(Debug)]
 pub(crate) struct Moved(DataFile);

@@ -13,10 +13,9 @@ use vnode::cold::ObjectName;
 use super::census::{Census, Scope};
 use super::format::{self, Listing, UnusedSince, stop_key, token_key, unused_key};
 use super::plan::{self, LastSweeper, postponed};
-use crate::local::tier::marker::{MarkedStore, marker_key};
+use crate::local::tier::marker::MarkedStore;
 
 const PARALLEL_DELETES: usize = 16;
-const MARKER_TEXT: &[u8] = b"Tidemark keeps data files here. Do not delete or change any of these objects.\n";
 const STOP_TEXT: &[u8] =
     b"Two servers with the same identity have swept these objects: one is a copy of the other.\n\
     Delete this object once only one of them is left.\n";
@@ -130,7 +129,7 @@ impl Round<'_> {
         for store_id in store_ids {
             self.store.check_marker(store_id).await?;
         }
-        self.store.inner.put(&marker_key(self.store_id), Bytes::from_static(MARKER_TEXT)).await?;
+        self.store.put_marker(self.store_id).await?;
         if !is_first {
             return Ok(());
         }

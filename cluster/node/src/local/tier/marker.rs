@@ -1,8 +1,8 @@
 //! Tells a wrong bucket or an unmounted directory from a lost object.
 //!
 //! The objects of each store id have the object `<store>/marker` beside them. Without it, a missing object proves nothing,
-//! and nothing is uploaded. Only the mnode's leader writes it, and only while no node has a stub whose object must be in
-//! another store.
+//! and nothing is uploaded. The mnode's leader writes it, but only while no node has a stub whose object must be in
+//! another store. A restore writes that of its new store id.
 
 use std::fmt;
 use std::ops::Range;
@@ -14,6 +14,7 @@ use model::{Code, Error, Result};
 use vnode::cold::{ColdStore, ListedObject, ObjectName};
 
 const MARKER: &str = "marker";
+const MARKER_TEXT: &[u8] = b"Tidemark keeps data files here. Do not delete or change any of these objects.\n";
 /// In a directory, follows the key in the name of a file that is being written.
 pub(crate) const PARTIAL_SEPARATOR: char = '~';
 
@@ -51,6 +52,10 @@ impl MarkedStore {
 
     pub async fn has_marker(&self, store_id: u64) -> Result<bool> {
         Ok(self.inner.length(&marker_key(store_id)).await?.is_some())
+    }
+
+    pub async fn put_marker(&self, store_id: u64) -> Result<()> {
+        self.inner.put(&marker_key(store_id), Bytes::from_static(MARKER_TEXT)).await
     }
 
     pub async fn check_marker(&self, store_id: u64) -> Result<()> {
