@@ -1,6 +1,6 @@
 //! Takes a backup: objects first, then the manifest that makes them a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::TryFutureExt as _;
@@ -8,19 +8,22 @@ use futures::future::BoxFuture;
 use model::backup::{Listing, Missing, directory_of};
 use model::{Code, Error, Result};
 
-use crate::copy::{Source, Transfer};
-use crate::format::{BackupId, FORMAT, HEADER, Header, Manifest, OBJECTS, Object, PARTIAL_FORMAT};
+use crate::copy::{Job, Source, Transfer};
+use crate::format::{BackupId, Content, FORMAT, HEADER, Header, Manifest, OBJECTS, PARTIAL_FORMAT};
+use crate::inventory::{Found, Inventory};
 use crate::repository::{Backup, Progress, Repository, if_intact};
 use crate::store::{Lock, LockMode, random};
 
 /// How long a backup waits for another process to finish pruning.
 const LOCK_ATTEMPTS: u32 = 60;
 const LOCK_RETRY_PERIOD: Duration = Duration::from_millis(500);
+/// How many of the newest manifests a backup reads. Most objects are found by their names, however old they are.
+const MANIFESTS_READ_MAX: usize = 10;
 
 /// Which files a backup reads from the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Those that the previous backup lacks.
+    /// Those that the repository lacks.
     Incremental,
     /// All. They are compared with the stored objects, so the backup uses no damaged one.
     Full,
@@ -41,8 +44,8 @@ impl Repository {
     /// Adds a backup, and creates the repository if the destination is missing or empty. `begin` takes the server's
     /// snapshot. It runs after the backup has got its number, so a higher number means a later snapshot.
     ///
-    /// A failure or a crash at any point leaves the earlier backups as they are. A backup that lacks vgroups is a success
-    /// here, so check [`Listing::missing`].
+    /// A failure or a crash at any point leaves the earlier backups as they are, and the next run resumes. A backup that lacks
+    /// vgroups is a success here, so check [`Listing::missing`].
     ///
     /// # Errors
     /// [`Code::BackupDestination`] if the destination holds other files or the backups of another server,
@@ -122,44 +125,58 @@ impl Repository {
         progress: &dyn Progress,
     ) -> Result<Created> {
         let listing = source.listing();
-        let previous = self.previous(listing).await?.filter(|_| mode == Mode::Incremental);
-        let existing = self.complete_objects().await?;
-        let reusable =
-            previous.as_ref().map(|previous| reusable_files(previous, &existing)).unwrap_or_default();
+        let manifests = self.newest_manifests(listing, MANIFESTS_READ_MAX).await?;
+        let mut inventory = Inventory::list(self).await?;
+        manifests.into_iter().for_each(|manifest| inventory.add(manifest));
 
-        let (mut objects, mut missing) = (Vec::new(), Vec::new());
-        for (index, file) in listing.files.iter().enumerate() {
-            let known = file.identity.as_deref().and_then(|identity| reusable.get(&(identity, file.len)));
-            objects.push(known.map(|objects| objects.to_vec()).unwrap_or_default());
-            if known.is_none() {
-                missing.push((index, file));
+        let contents = Vec::from_iter(listing.files.iter().map(|file| Content::of(&listing.server, file)));
+        let (mut files, mut jobs) = (BTreeMap::new(), Vec::<Job<'_>>::new());
+        let mut job_of = BTreeMap::<&Content, usize>::new();
+        for (index, (file, content)) in listing.files.iter().zip(&contents).enumerate() {
+            let content = content.as_ref();
+            // The children of a split share files.
+            if let Some(shared) = content.and_then(|content| job_of.get(content))
+                && let Some(job) = jobs.get_mut(*shared)
+            {
+                job.files.push((index, file));
+                continue;
+            }
+            let found =
+                content.filter(|_| mode == Mode::Incremental).map(|content| inventory.find(file, content));
+            match found.unwrap_or(Found::Start(Vec::new())) {
+                Found::Whole(objects) => drop(files.insert(index, objects)),
+                Found::Start(start) => {
+                    job_of.extend(content.map(|content| (content, jobs.len())));
+                    jobs.push(Job { files: vec![(index, file)], content, start });
+                }
             }
         }
 
         let transfer =
-            Transfer { repository: self, source, existing: &existing, number, run: random()?, progress };
-        let mut added = BTreeSet::new();
-        let (copied, unreadable) = transfer.copy(missing).await?;
-        for stored in copied {
-            added.extend(stored.is_new.then(|| stored.object.clone()));
-            if let Some(objects) = objects.get_mut(stored.file) {
-                objects.push(stored.object);
-            }
-        }
+            Transfer { repository: self, source, inventory: &inventory, number, run: random()?, progress };
+        let copied = transfer.copy(&jobs).await?;
+        files.extend(copied.files);
+        // A file without objects belongs to a missing vgroup.
+        let objects =
+            (0..listing.files.len()).map(|index| files.remove(&index).unwrap_or_default()).collect();
         let id = BackupId { number, taken_ns: listing.taken_ns };
         let mut manifest = Manifest { id, listing: listing.clone(), objects };
-        for missing in unreadable {
+        for missing in copied.missing {
             leave_out(&mut manifest, missing);
         }
+        if !manifest.is_consistent() {
+            return Err(Error::internal("the objects of a backup do not add up to its files"));
+        }
+        let mut added = copied.added;
         let used = manifest.objects.iter().flatten();
-        let written_bytes = used.filter(|object| added.contains(*object)).map(|object| object.len).sum();
+        let written_bytes = used.filter(|object| added.remove(*object)).map(|object| object.len).sum();
         Ok(Created { backup: Backup(manifest), written_bytes, lock_error: None })
     }
 
     async fn commit(&self, manifest: &Manifest, lock: &dyn Lock) -> Result<()> {
         self.store.sync(OBJECTS).await?;
         // Another server may have completed the first backup meanwhile.
-        self.previous(&manifest.listing).await?;
+        self.newest_manifests(&manifest.listing, 1).await?;
         lock.check().await?;
         let version = if manifest.listing.missing.is_empty() { FORMAT } else { PARTIAL_FORMAT };
         self.write_document(&manifest.id.path(), version, manifest).await?;
@@ -167,9 +184,12 @@ impl Repository {
         self.write_document(HEADER, FORMAT, &Header { newest }).await
     }
 
-    /// The newest intact manifest, which must be of the same server as `listing`.
-    async fn previous(&self, listing: &Listing) -> Result<Option<Manifest>> {
-        for id in self.listed_ids().await?.into_iter().rev() {
+    /// Up to `count` intact manifests, the newest first. They must be of the same server as `listing`.
+    async fn newest_manifests(&self, listing: &Listing, count: usize) -> Result<Vec<Manifest>> {
+        let (mut ids, mut manifests) = (self.listed_ids().await?, Vec::new());
+        while manifests.len() < count
+            && let Some(id) = ids.pop()
+        {
             let Some(Backup(manifest)) = if_intact(self.load(id).await)? else { continue };
             if manifest.listing.server != listing.server {
                 let detail = format!("it holds the backups of another server: path={self}");
@@ -177,17 +197,9 @@ impl Repository {
                     "use a separate destination for each server; a restored server counts as a new one",
                 ));
             }
-            return Ok(Some(manifest));
+            manifests.push(manifest);
         }
-        Ok(None)
-    }
-
-    /// The objects that exist and have the right length.
-    async fn complete_objects(&self) -> Result<BTreeSet<Object>> {
-        let entries = self.store.list(OBJECTS).await?.into_iter();
-        Ok(entries
-            .filter_map(|entry| Object::parse(&entry.name).filter(|o| entry.len == Some(o.len)))
-            .collect())
+        Ok(manifests)
     }
 }
 
@@ -198,16 +210,4 @@ fn leave_out(manifest: &mut Manifest, missing: Missing) {
     (listing.files, manifest.objects) = files.filter(|(file, _)| !file.path.starts_with(&prefix)).unzip();
     listing.groups.retain(|group| group.id != missing.vgroup);
     listing.missing.push(missing);
-}
-
-/// The objects of the files that need not be read again, by identity and length.
-fn reusable_files<'a>(
-    previous: &'a Manifest,
-    existing: &BTreeSet<Object>,
-) -> BTreeMap<(&'a str, u64), &'a [Object]> {
-    let files = previous.listing.files.iter().zip(&previous.objects);
-    files
-        .filter(|(_, objects)| objects.iter().all(|object| existing.contains(object)))
-        .filter_map(|(file, objects)| Some(((file.identity.as_deref()?, file.len), objects.as_slice())))
-        .collect()
 }

@@ -5,7 +5,7 @@
 //!
 //! Each module imports only those after it:
 //!
-//! 1. `create`, `copy`: add a backup.
+//! 1. `create`, `copy`, `inventory`: add a backup.
 //! 2. `extract`, `staging`: restore one.
 //! 3. `verify`, `prune`: maintain them.
 //! 4. `repository`: finds and reads manifests and objects.
@@ -20,6 +20,7 @@ mod destination;
 mod extract;
 mod files;
 mod format;
+mod inventory;
 mod prune;
 mod repository;
 mod staging;

@@ -3,6 +3,7 @@
 //! `acceptance` has the cases that every store must pass. The other tests use a directory, which needs no foreign program.
 
 mod acceptance;
+mod backups;
 mod cluster;
 mod directory;
 mod faults;
@@ -76,6 +77,7 @@ in_buckets!(
 
 slowly_in_buckets!(
     acceptance::an_hour_downloads_under_2_percent_of_a_gibibyte,
+    backups::a_killed_backup_and_a_failover_download_the_history_once,
     cluster::replicas_move_without_downloads_and_outlast_faults,
 );
 

@@ -110,6 +110,20 @@ impl Vnode {
     pub fn export_for_backup<'a>(&'a self, into: &'a Path) -> BoxFuture<'a, Result<ExportedCheckpoint>> {
         Box::pin(async move {
             self.read_barrier().await?;
+            self.export_applied_for_backup(into).await
+        })
+    }
+
+    /// Like [`export_for_backup`](Self::export_for_backup), with what this replica has applied. It need not lead.
+    ///
+    /// # Errors
+    /// I/O errors, and damage that keeps some data from being read.
+    #[inline(never)]
+    pub fn export_applied_for_backup<'a>(
+        &'a self,
+        into: &'a Path,
+    ) -> BoxFuture<'a, Result<ExportedCheckpoint>> {
+        Box::pin(async move {
             if let Some(damage) = self.unreadable() {
                 return Err(damage);
             }

@@ -6,6 +6,8 @@ mod incremental;
 mod interruption;
 mod local_files;
 mod partial;
+mod random_runs;
+mod resuming;
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -77,11 +79,13 @@ impl Source for Server {
         &self.listing
     }
 
-    async fn read(&self, file: usize, _len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+    async fn read(&self, file: usize, offset: u64, _len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         let path = &self.listing.files[file].path;
-        let mut chunks: Vec<_> =
-            self.files[path].chunks(7).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
+        let mut chunks: Vec<_> = self.files[path][usize::try_from(offset).unwrap()..]
+            .chunks(7)
+            .map(|chunk| Ok(Bytes::copy_from_slice(chunk)))
+            .collect();
         if self.damaged == Some(path.as_str()) {
             chunks.push(Err(Error::of(self.fault.unwrap_or(Code::Damaged))));
         }

@@ -31,18 +31,27 @@ pub(crate) struct LocalSnapshots {
 
 impl Snapshots for LocalSnapshots {
     fn take(&self, group: u32) -> BoxFuture<'_, Result<Arc<dyn Snapshot>>> {
-        Box::pin(async move {
-            let this = self.clone();
-            // Spawned, so that the directory is removed after the export even if the caller goes away.
-            let snapshot =
-                tokio::spawn(async move { this.export(group).await }).await.map_err(raft::of_join)??;
-            Ok(Arc::new(snapshot) as _)
-        })
+        Box::pin(self.clone().spawn_export(group, Extent::Acknowledged))
     }
 }
 
+/// Which writes the snapshot of a vgroup holds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Extent {
+    /// All that were acknowledged. Only the leader knows them.
+    Acknowledged,
+    /// Those that this replica has applied.
+    Applied,
+}
+
 impl LocalSnapshots {
-    async fn export(self, group: u32) -> Result<LocalSnapshot> {
+    /// Spawned, so that the directory is removed after the export even if the caller goes away.
+    pub(crate) async fn spawn_export(self, group: u32, extent: Extent) -> Result<Arc<dyn Snapshot>> {
+        let snapshot = tokio::spawn(self.export(group, extent)).await.map_err(raft::of_join)??;
+        Ok(Arc::new(snapshot))
+    }
+
+    async fn export(self, group: u32, extent: Extent) -> Result<LocalSnapshot> {
         let export = self.vnodes.scratch()?;
         let (replica, checkpoint, pin) = if group == MNODE_GROUP {
             let mnode = self.mnode.ok_or_else(|| Error::not_leader(group, None))?;
@@ -53,7 +62,10 @@ impl LocalSnapshots {
             let vnode = self.vnodes.get(VgroupId(group))?;
             // Before the export, so that SSMIGRATE cannot miss it.
             let pin = self.vnodes.backup_pins().pin(vnode.database().id);
-            let exported = vnode.export_for_backup(export.path()).await;
+            let exported = match extent {
+                Extent::Acknowledged => vnode.export_for_backup(export.path()).await,
+                Extent::Applied => vnode.export_applied_for_backup(export.path()).await,
+            };
             let is_new_damage = exported.as_ref().is_err_and(|error| error.code() == model::Code::Damaged)
                 && vnode.damage().is_none();
             let replica = Replica::Vnode(vnode);
@@ -109,7 +121,7 @@ fn describe(
     }
     for file in checkpoint.into_iter().flat_map(|checkpoint| checkpoint.files) {
         // Without the vgroup, because the children of a split share the files of their parent. It stays the same when the
-        // file moves to the cold store, so the next backup does not download it.
+        // file moves to the cold store, so the next backup does not download it. The crate `backup` parses this text.
         let identity =
             format!("{}-{}-{:08x}-{:08x}", file.name, file.bytes, file.checksum, file.footer_checksum);
         let (path, len) = (format!("data/{}", file.name), file.bytes);

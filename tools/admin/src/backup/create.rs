@@ -22,8 +22,8 @@ impl Source for Snapshot {
         self.0.listing()
     }
 
-    async fn read(&self, file: usize, len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
-        self.0.read(file, 0, len).await
+    async fn read(&self, file: usize, offset: u64, len: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.0.read(file, offset, len).await
     }
 }
 
