@@ -222,5 +222,5 @@ fn read_failed(path: &Path, cause: std::io::Error) -> Error {
 
 fn damaged(name: &str, cause: &str) -> Error {
     Error::text(Code::Damaged, format!("a file on the server is damaged: path={name} cause={cause}"))
-        .hint("run tidemark verify on the node that leads this vgroup; DROP DAMAGED FILE gives up a data file that has no good copy")
+        .hint("run tidemark verify on the nodes of this vgroup; DROP DAMAGED FILE gives up a data file that has no good copy")
 }
