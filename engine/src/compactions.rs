@@ -17,6 +17,8 @@ pub(crate) struct Part {
     pub vgroup: VgroupId,
     pub progress: Arc<CompactionProgress>,
     pub state: State,
+    /// Why it has failed.
+    pub failure: Option<Error>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +65,16 @@ impl Run {
         order.into_iter().find(|state| has(*state)).unwrap_or(State::Done)
     }
 
+    /// The first failure, and the vgroups that have failed.
+    pub(crate) fn note(&self) -> Option<String> {
+        let (vgroup, error) =
+            self.parts.iter().find_map(|part| Some((part.vgroup, part.failure.as_ref()?)))?;
+        let others = self.parts.iter().filter(|part| part.failure.is_some() && part.vgroup != vgroup);
+        let others = Vec::from_iter(others.map(|part| part.vgroup.to_string())).join(",");
+        let others = if others.is_empty() { others } else { format!("; also failed: vgroups={others}") };
+        Some(format!("vgroup {vgroup}: {}; {}{others}", error.message(), error.help()))
+    }
+
     pub(crate) fn percent(&self) -> usize {
         let parts = self.parts.len().max(1);
         self.parts.iter().map(Part::percent).sum::<usize>() / parts
@@ -103,8 +115,12 @@ impl Compactions {
         registry.runs.retain(|_, run| run.database != database);
         registry.last_id += 1;
         let id = registry.last_id;
-        let parts =
-            vgroups.iter().map(|&vgroup| Part { vgroup, progress: Arc::default(), state: State::Waiting });
+        let parts = vgroups.iter().map(|&vgroup| Part {
+            vgroup,
+            progress: Arc::default(),
+            state: State::Waiting,
+            failure: None,
+        });
         registry.runs.insert(id, Run { database: database.to_owned(), start_ns, parts: parts.collect() });
         Ok(id)
     }
@@ -114,19 +130,25 @@ impl Compactions {
         self.0.lock().runs.clone()
     }
 
-    fn set(&self, id: u32, vgroup: VgroupId, state: State) -> Option<Arc<CompactionProgress>> {
+    fn set(
+        &self,
+        id: u32,
+        vgroup: VgroupId,
+        state: State,
+        failure: Option<Error>,
+    ) -> Option<Arc<CompactionProgress>> {
         let mut registry = self.0.lock();
         let part = registry.runs.get_mut(&id)?.parts.iter_mut().find(|part| part.vgroup == vgroup)?;
-        part.state = state;
+        (part.state, part.failure) = (state, failure);
         Some(Arc::clone(&part.progress))
     }
 
     /// Compacts one vgroup at a time.
     pub(crate) async fn run(self, id: u32, time: TimeRange, vnodes: Vec<(VgroupId, Arc<dyn VnodeClient>)>) {
         for (vgroup, vnode) in vnodes {
-            let Some(progress) = self.set(id, vgroup, State::Running) else { return };
+            let Some(progress) = self.set(id, vgroup, State::Running, None) else { return };
             let done = if progress.is_stopped() { Ok(()) } else { vnode.compact(time, &progress).await };
-            let state = match done {
+            let state = match &done {
                 Err(error) if matches!(error.code(), Code::ShuttingDown | Code::DatabaseDropping) => {
                     State::Stopped
                 }
@@ -137,7 +159,7 @@ impl Compactions {
                 Ok(()) if progress.is_stopped() => State::Stopped,
                 Ok(()) => State::Done,
             };
-            self.set(id, vgroup, state);
+            self.set(id, vgroup, state, done.err().filter(|_| state == State::Failed));
         }
     }
 }

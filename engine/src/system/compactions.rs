@@ -14,6 +14,7 @@ impl Engine {
             ("start_time", Kind::Time),
             ("status", Kind::Text),
             ("progress(%)", Kind::Int),
+            ("note", Kind::Text),
         ]);
         for (id, run) in &self.compactions.list() {
             if self.require_visible(session, &run.database).is_err() {
@@ -25,6 +26,7 @@ impl Engine {
                 Cell::Time(run.start_ns),
                 run.state().as_str().into(),
                 run.percent().into(),
+                run.note().into(),
             ]);
         }
         table

@@ -8,8 +8,9 @@ use client::{Code, Connection};
 
 use super::faults::{SHORT_TIMEOUT, fail_and_recover};
 use super::rows::{self, DAYS, assert_whole, files, stubs};
-use super::site::{assert_undamaged, await_sweep, failure, scrub, total, vgroup};
+use super::site::{assert_undamaged, await_sweep, compact, failure, scrub, total, vgroup};
 use super::store::{EAGER_SWEEPS, Settings, Store, key_of};
+use crate::streams::sorted_rows;
 use crate::support::{Cluster, ClusterOptions, query, sql_refusal, wait_for};
 
 const NODES: [u32; 3] = [1, 2, 3];
@@ -187,4 +188,31 @@ async fn extended_to_local_waits_for_every_replica() {
     fs::remove_dir_all(store.root()).unwrap();
     assert_eq!(total(&db, "remote_files").await, 0);
     assert_replicas_are_whole(&db).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "extended suite: three nodes"]
+async fn extended_compact_names_a_replica_that_it_has_skipped() {
+    let store = Store::directory();
+    let (mut cluster, db) = start(&store, &[], "REPLICA 3").await;
+    await_stubs(&cluster, &NODES).await;
+    let (vgroup, old) = (vgroup(&db).await as u32, NODES.map(|id| stubs(cluster.node(id)).remove(0)));
+    query(&db, &format!("DELETE FROM d.c0 WHERE ts = {}", rows::START_MS)).await;
+    cluster.kill(3);
+    cluster.leader(1).await;
+    cluster.leader(vgroup).await;
+    query(&db, "COMPACT DATABASE d").await;
+    let ended =
+        "SELECT status FROM information_schema.ins_compacts WHERE status NOT IN ('waiting', 'running')";
+    wait_for("the compaction ends", || async { !query(&db, ended).await.is_empty() }).await;
+    assert_eq!(sorted_rows(&db, ended).await, ["failed"]);
+    let note = query(&db, "SHOW COMPACTS").await[0].by_name::<String>("note").unwrap();
+    assert!(note.starts_with(&format!("vgroup {vgroup}: ")) && note.contains("dnodes=3;"), "{note}");
+    wait_for("the others are compacted", || async { !old[0].exists() && !old[1].exists() }).await;
+    assert!(old[2].exists());
+
+    cluster.restart(3);
+    cluster.await_healthy().await;
+    compact(&db, "COMPACT DATABASE d").await;
+    wait_for("no replica uses an old object", || async { !old[2].exists() }).await;
 }

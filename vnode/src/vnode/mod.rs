@@ -671,11 +671,12 @@ impl Vnode {
     }
 
     /// Flushes, then compacts each bucket that overlaps `time` into one file without deleted rows. Returns early
-    /// after [`CompactionProgress::stop`] or a close.
+    /// after [`CompactionProgress::stop`].
     ///
     /// # Errors
     /// I/O errors, `Damaged` with the file name, or those of the cold store. Finished buckets stay compacted.
     /// [`Code::ExpiryPaused`](model::Code::ExpiryPaused) if remote files could not move out again.
+    /// [`Code::ShuttingDown`](model::Code::ShuttingDown) if a close may have ended it early.
     #[inline(never)]
     pub fn compact<'a>(
         &'a self,
@@ -685,7 +686,8 @@ impl Vnode {
         Box::pin(async move {
             self.flush().await?;
             self.compactor.compact_scope(CompactionScope::All(time), progress).await?;
-            self.mover.compact(time, progress).await
+            self.mover.compact(time, progress).await?;
+            self.check_open()
         })
     }
 

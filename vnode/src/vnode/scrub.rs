@@ -159,7 +159,7 @@ impl Vnode {
         }
     }
 
-    fn check_open(&self) -> Result<()> {
+    pub(super) fn check_open(&self) -> Result<()> {
         if *self.replica.closing.borrow() { Err(Error::of(Code::ShuttingDown)) } else { Ok(()) }
     }
 }

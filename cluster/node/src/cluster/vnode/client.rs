@@ -95,7 +95,8 @@ impl ClusterVnode {
     }
 
     /// Runs `task` on the reachable replicas at once. One that is lost on the way, or still being restored, is skipped.
-    async fn on_replicas<F>(&self, task: impl Fn(DnodeId) -> F) -> Result<()>
+    /// Returns those that have finished, which are at least one.
+    async fn on_replicas<F>(&self, task: impl Fn(DnodeId) -> F) -> Result<Vec<DnodeId>>
     where
         F: Future<Output = Result<()>>,
     {
@@ -103,16 +104,16 @@ impl ClusterVnode {
         let mut dnodes =
             metadata.placement(self.vgroup).ok_or_else(|| no_vgroup(self.vgroup))?.replicas.clone();
         dnodes.retain(|&dnode| self.peers.network().is_reachable(dnode));
-        let mut outcome = Err(Error::with(Code::DnodeOffline, format_args!("vgroup={}", self.vgroup)));
+        let mut lost = Error::with(Code::DnodeOffline, format_args!("vgroup={}", self.vgroup));
+        let mut finished = Vec::new();
         for (dnode, result) in dnodes.iter().zip(join_all(dnodes.iter().map(|&dnode| task(dnode))).await) {
             match result {
-                Err(error) if !is_leader_lost(&error) => {
-                    return Err(error.about(format_args!("dnode={dnode}")));
-                }
-                result => outcome = outcome.or(result),
+                Ok(()) => finished.push(*dnode),
+                Err(error) if is_leader_lost(&error) => lost = error,
+                Err(error) => return Err(error.about(format_args!("dnode={dnode}"))),
             }
         }
-        outcome
+        if finished.is_empty() { Err(lost) } else { Ok(finished) }
     }
 }
 
@@ -583,6 +584,7 @@ impl VnodeClient for ClusterVnode {
             };
             self.on_replicas(|dnode| self.peers.unless_replaced(self.vgroup.0, dnode, Box::pin(run(dnode))))
                 .await
+                .map(drop)
         })
     }
 
@@ -593,15 +595,19 @@ impl VnodeClient for ClusterVnode {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let log_end = self.log_end().await?;
-            self.on_replicas(|dnode| async move {
+            let run = |dnode: DnodeId| async move {
                 if dnode == self.peers.id() {
                     compaction::run_local(catch_up(&self.vnodes, self.vgroup, log_end).await?, time, progress)
                         .await
                 } else {
                     compaction::run_remote(&self.peers, dnode, self.vgroup, time, log_end, progress).await
                 }
-            })
-            .await
+            };
+            let finished = self.on_replicas(run).await?;
+            if progress.is_stopped() {
+                return Ok(());
+            }
+            compaction::require_all(&self.peers, self.vgroup, &finished)
         })
     }
 

@@ -51,6 +51,23 @@ pub(super) fn serve(vnode: Arc<LocalVnode>, time: TimeRange) -> Messages {
     start(vnode, time).map(|report| encode(&report?)).boxed()
 }
 
+/// Fails unless every replica is among `finished`, because no other compaction purges deleted rows from remote files. A
+/// replica that a move has begun to copy meanwhile may have got the old files.
+pub(super) fn require_all(peers: &Peers, vgroup: VgroupId, finished: &[DnodeId]) -> Result<()> {
+    let metadata = peers.metadata();
+    let placement = metadata.placement(vgroup).ok_or_else(|| Error::of(Code::DatabaseDropping))?;
+    let skipped = metadata.dnodes().map(|dnode| dnode.id);
+    let skipped = skipped.filter(|dnode| placement.is_hosted_on(*dnode) && !finished.contains(dnode));
+    let skipped = Vec::from_iter(skipped.map(|dnode| dnode.to_string())).join(",");
+    if skipped.is_empty() {
+        return Ok(());
+    }
+    let text =
+        format!("a replica was offline or moving, so it may still have deleted rows: dnodes={skipped}");
+    Err(Error::text(Code::DnodeOffline, text)
+        .hint("run the statement again once SHOW VNODES shows that replica as open"))
+}
+
 /// Starts a compaction, which stops when its reports are dropped.
 fn start(vnode: Arc<LocalVnode>, time: TimeRange) -> impl Stream<Item = Result<Report>> + Send {
     let progress = Arc::new(CompactionProgress::default());
