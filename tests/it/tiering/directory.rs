@@ -8,7 +8,7 @@ use super::rows::{self, DAY_MS, DAYS, SCAN, SCAN_SUM, START_MS, assert_only, ass
 use super::site::{Site, assert_undamaged, failure, scrub, total, vgroup};
 use super::store::{Store, key_of};
 use crate::cluster::http::get;
-use crate::support::{console_page, number, query, sql_refusal, tidemark, wait_for};
+use crate::support::{Server, console_page, number, query, sql_refusal, tidemark, wait_for};
 
 const TO_LOCAL: &str = "SSMIGRATE DATABASE d TO LOCAL";
 
@@ -134,4 +134,35 @@ async fn the_scrub_finds_a_lost_object_which_can_be_put_back_or_given_up() {
     query(db, &format!("DROP DAMAGED FILE '{stem}.parquet' ON VGROUP {}", vgroup(db).await)).await;
     site.restart().await;
     assert_only(&site.db, |_, ts| ts >= START_MS + DAY_MS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrupt_object_stays_lost_after_restarts_until_it_is_put_back() {
+    let mut site = Site::moved(Store::directory(), &[]).await;
+    let stub = stubs(&site.server).remove(0);
+    let object = site.store.root().join(key_of(&stub));
+    let content = fs::read(&object).unwrap();
+    site.store.corrupt(&stub);
+    scrub(&site.db, "SCRUB WITH OBJECTS").await;
+    for is_mounted in [false, true] {
+        assert!(site.server.terminate().success());
+        site.store.set_mounted(is_mounted);
+        site.start().await;
+        wait_for("the loss is known", || async { total(&site.db, "lost_files").await == 1 }).await;
+        scrub(&site.db, "SCRUB").await;
+        assert_eq!(total(&site.db, "lost_files").await, 1);
+        assert_eq!(metric(&site.server, "damaged_replicas"), 1);
+    }
+
+    assert!(site.server.terminate().success());
+    fs::write(object, content).unwrap();
+    site.start().await;
+    wait_for("the object is read", || async { site.downloaded_bytes().await > 0 }).await;
+    wait_for("the loss ends", || async { total(&site.db, "lost_files").await == 0 }).await;
+    assert_whole(&site.db).await;
+}
+
+fn metric(server: &Server, name: &str) -> u64 {
+    let (metrics, prefix) = (get(server, "/metrics"), format!("tidemark_{name} "));
+    metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
 }

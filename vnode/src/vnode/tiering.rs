@@ -82,6 +82,15 @@ impl Vnode {
         self.replica.state.read().store.lost_files()
     }
 
+    /// Makes one of the [`lost_files`](Self::lost_files) of an earlier process lost again, without a request. The next
+    /// [`check_objects`](Self::check_objects) reads its object, and ends the loss if that is intact.
+    pub fn restore_loss(&self, name: &str) {
+        let file = self.replica.state.read().store.pin_file(name);
+        if let Some(file) = file {
+            file.restore_loss();
+        }
+    }
+
     /// Confirms that the objects of the [`export`](Self::export) in `dir` exist and have their lengths. It must succeed
     /// before that export replaces a replica that has data. Without remote files it needs no cold tier.
     ///

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use model::Result;
 use model::invariant::{self, Invariant as _};
+use model::{Code, Error, Result};
 use wal::disk::{Disk, DiskFile};
 
 use super::data_file::DataFile;
@@ -163,6 +163,14 @@ impl DataFile {
             file.loss().clear();
             Ok(())
         })
+    }
+
+    /// Records a loss that was found before a restart. Its place is unknown, so only a read of the whole object ends it.
+    pub(crate) fn restore_loss(&self) {
+        let Some(remote) = self.meta.remote else { return };
+        let what = format!("found before the last restart: object={}", remote.object);
+        let lost: Result<()> = Err(Error::with(Code::ColdObjectLost, what));
+        drop(self.loss().record(Some(0..self.meta.bytes), lost));
     }
 
     async fn read_object(self: &Arc<Self>, range: Range<u64>) -> Result<()> {

@@ -202,6 +202,7 @@ impl Task {
             (progress.after, progress.finished_ns) = (None, Some(finished_ns));
             // A replica that is not open by now was dropped or moved, or is already reported as failing to open.
             progress.suspects.retain(|(group, _)| self.replica(*group).is_some());
+            progress.lost.retain(|(group, _)| self.replica(*group).is_some());
         }
         status.lock().failure.take_if(|_| !has_failed);
         metrics::counter!("tidemark_scrub_passes_total").increment(1);
@@ -220,16 +221,20 @@ impl Task {
             }
             let mut groups = Vec::new();
             for suspect in suspects {
-                if self.replica(suspect.0).is_none() {
-                    continue;
+                let Some(replica) = self.replica(suspect.0) else { continue };
+                // The store may be unavailable, and the length of an object does not show a wrong checksum.
+                let was_lost = self.scrubber.progress.lock().lost.remove(&suspect);
+                if was_lost {
+                    replica.restore_loss(&suspect.1);
                 }
+                drop(replica);
                 groups.push(suspect.0);
                 if let Err(error) = self.read_suspect(&suspect).await {
                     self.note_failure(suspect.0, &error);
                 }
                 self.scrubber.progress.lock().suspects.remove(&suspect);
             }
-            // Reading the files does not find a lost object, because its stub is intact.
+            // A lost object may have been put back.
             groups.dedup();
             self.check_objects(groups, false).await;
             sleep(RETRY_PAUSE).await;
@@ -351,8 +356,9 @@ impl Task {
         let mut current = progress.lock().clone();
         current.suspects.extend(suspect_groups.lock().iter().map(|group| (*group, String::new())));
         for group in self.groups() {
-            let paths = self.replica(group).map(|replica| replica.damaged_paths()).unwrap_or_default();
-            current.suspects.extend(paths.into_iter().map(|path| (group, path)));
+            let Some(replica) = self.replica(group) else { continue };
+            current.lost.extend(replica.lost_paths().into_iter().map(|path| (group, path)));
+            current.suspects.extend(replica.damaged_paths().into_iter().map(|path| (group, path)));
         }
         if current == *saved {
             return;

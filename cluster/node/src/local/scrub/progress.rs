@@ -1,4 +1,4 @@
-//! `DIR/SCRUB`: what a scrub needs after a restart. Losing it only starts the pass again.
+//! `DIR/SCRUB`: what a scrub needs after a restart. Losing it starts the pass again, and forgets the known damage.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +15,8 @@ pub(super) struct Progress {
     pub finished_ns: Option<i64>,
     /// The files whose paths start like one of these were damaged, and are read first after a restart.
     pub suspects: BTreeSet<Place>,
+    /// Those of `suspects` whose object was lost.
+    pub lost: BTreeSet<Place>,
 }
 
 impl Progress {
@@ -22,6 +24,7 @@ impl Progress {
         let mut lines = Vec::from_iter(self.finished_ns.map(|ns| format!("finished {ns}\n")));
         lines.extend(self.after.iter().map(|(group, path)| format!("after {group} {path}\n")));
         lines.extend(self.suspects.iter().map(|(group, path)| format!("damaged {group} {path}\n")));
+        lines.extend(self.lost.iter().map(|(group, path)| format!("lost {group} {path}\n")));
         checked_text::seal(&lines.concat())
     }
 
@@ -37,6 +40,7 @@ impl Progress {
                 ("finished", ns) => progress.finished_ns = Some(ns.parse().ok()?),
                 ("after", text) => progress.after = Some(place(text)?),
                 ("damaged", text) => progress.suspects.extend([place(text)?]),
+                ("lost", text) => progress.lost.extend([place(text)?]),
                 _ => {}
             }
         }
@@ -54,9 +58,14 @@ mod tests {
             after: Some((2, "data/a".into())),
             finished_ns: Some(-7),
             suspects: [(1, String::new()), (3, "wal/".into())].into(),
+            lost: [(4, "data/b".into())].into(),
         };
         let text = progress.encode();
-        assert!(text.starts_with("finished -7\nafter 2 data/a\ndamaged 1 \ndamaged 3 wal/\ncrc32 "));
+        assert!(
+            text.starts_with(
+                "finished -7\nafter 2 data/a\ndamaged 1 \ndamaged 3 wal/\nlost 4 data/b\ncrc32 "
+            )
+        );
         assert_eq!(Progress::decode(text.as_bytes()), Some(progress));
         assert_eq!(Progress::decode(text.replace("after 2", "after 3").as_bytes()), None);
     }

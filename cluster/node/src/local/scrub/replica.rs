@@ -8,6 +8,8 @@ use model::Result;
 use vnode::Vnode;
 use wal::disk::Throttle;
 
+const DATA_PREFIX: &str = "data/";
+
 #[derive(Clone, Debug)]
 pub(crate) enum Replica {
     Mnode(Mnode),
@@ -50,10 +52,20 @@ impl Replica {
     pub(super) fn damaged_paths(&self) -> Vec<String> {
         match self {
             Self::Mnode(mnode) => mnode.damaged_paths(),
-            Self::Vnode(vnode) => {
-                let lost = vnode.lost_files().into_iter().map(|file| format!("data/{}", file.name));
-                vnode.damaged_paths().into_iter().chain(lost).collect()
-            }
+            Self::Vnode(vnode) => [vnode.damaged_paths(), self.lost_paths()].concat(),
+        }
+    }
+
+    /// The files whose object is known to be lost.
+    pub(super) fn lost_paths(&self) -> Vec<String> {
+        let Self::Vnode(vnode) = self else { return Vec::new() };
+        vnode.lost_files().into_iter().map(|file| format!("{DATA_PREFIX}{}", file.name)).collect()
+    }
+
+    /// Makes one of the [`lost_paths`](Self::lost_paths) of an earlier process lost again.
+    pub(super) fn restore_loss(&self, path: &str) {
+        if let (Self::Vnode(vnode), Some(name)) = (self, path.strip_prefix(DATA_PREFIX)) {
+            vnode.restore_loss(name);
         }
     }
 }
