@@ -98,6 +98,9 @@ async fn a_directory_that_is_not_mounted_has_lost_nothing_and_gets_no_file() {
     }
     scrub(db, "SCRUB").await;
     assert_undamaged(db, &[&site.server]).await;
+    assert_eq!(metric(&site.server, "scrub_failures_total"), 0, "TidemarkDamagedData would fire");
+    let noted = "SELECT COUNT(*) FROM information_schema.ins_scrubs WHERE note LIKE '%mounted%'";
+    assert_eq!(number(db, noted).await, 1);
     site.store.set_mounted(true);
     wait_for("queries recover", || async { sql_refusal(db, SCAN).await.is_none() }).await;
     assert_eq!(number(db, SCAN).await, SCAN_SUM);
@@ -160,6 +163,22 @@ async fn a_corrupt_object_stays_lost_after_restarts_until_it_is_put_back() {
     wait_for("the object is read", || async { site.downloaded_bytes().await > 0 }).await;
     wait_for("the loss ends", || async { total(&site.db, "lost_files").await == 0 }).await;
     assert_whole(&site.db).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_is_shown_for_as_long_as_it_lasts_without_further_queries() {
+    let site = Site::moved(Store::directory(), &[("TIDEMARK_TIERING_TIMEOUT_MS", "2000")]).await;
+    site.store.set_mounted(false);
+    scrub(&site.db, "SCRUB").await;
+    let failed = || metric(&site.server, "tier_failed_requests_total");
+    for _ in 0..2 {
+        let before = failed();
+        wait_for("another request fails", || async { failed() > before }).await;
+    }
+    let is_shown = || console_page(&site.server, "").contains("The cold store fails");
+    assert!(is_shown());
+    site.store.set_mounted(true);
+    wait_for("the outage ends", || async { !is_shown() }).await;
 }
 
 fn metric(server: &Server, name: &str) -> u64 {

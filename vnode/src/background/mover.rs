@@ -28,9 +28,10 @@ use crate::store::{BucketKey, CompactionProgress, CompactionScope, Moved, is_old
 const SURVEY_PERIOD_MAX: Duration = Duration::from_secs(30);
 /// Unit tests choose when files move.
 const START_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 << 30 } else { 0 });
-/// The wait after a failure doubles up to the maximum, because each attempt may leave objects for the sweep.
+/// The wait after a failure doubles up to the maximum.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(600);
+/// With the time that an attempt takes, it must be below the five minutes of the alerting rule `TidemarkColdStoreFailing`.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(120);
 /// The longest wait for the mnode to confirm SS_KEEPLOCAL.
 const CONFIRM_MAX: Duration = Duration::from_secs(5);
 /// How long TO LOCAL waits for the readers and exports that still have a stub. Lower in tests.

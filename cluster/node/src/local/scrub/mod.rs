@@ -316,8 +316,13 @@ impl Task {
         if matches!(error.code(), Code::ShuttingDown | Code::DatabaseDropping) {
             return false;
         }
-        tracing::warn!(group, %error, "the scrub cannot read a file");
-        metrics::counter!("tidemark_scrub_failures_total").increment(1);
+        if matches!(error.code(), Code::ColdStoreUnavailable | Code::TieringNotConfigured) {
+            // That is no damage, and has alerting rules of its own.
+            tracing::warn!(group, %error, "the scrub cannot check the objects in the cold store");
+        } else {
+            tracing::warn!(group, %error, "the scrub cannot read a file");
+            metrics::counter!("tidemark_scrub_failures_total").increment(1);
+        }
         self.scrubber.status.lock().failure = Some(error.message().to_owned());
         true
     }

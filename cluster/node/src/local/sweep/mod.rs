@@ -3,12 +3,14 @@
 //! A vnode never deletes an object, because replicas, the children of a split and backups share them.
 //!
 //! Highest first: `alone` serves a single node, this file runs sweeps periodically, `round` is one sweep, `census` finds the
-//! names that a node uses, `plan` makes the decisions, and `format` fixes what a sweep keeps in the store.
+//! names that a node uses, `plan` makes the decisions, and `format` fixes what a sweep keeps in the store. `probe` runs
+//! on every node, and finds the end of an outage.
 
 pub(super) mod alone;
 mod census;
 mod format;
 mod plan;
+mod probe;
 mod round;
 #[cfg(test)]
 mod tests;
@@ -85,7 +87,7 @@ impl Sweeper {
         self.round(tier, context)?.write_marker().await
     }
 
-    /// Gives the tier its store id, and sweeps while this node leads. Ends when `stop` is set or dropped.
+    /// Gives the tier its store id, probes it, and sweeps while this node leads. Ends when `stop` is set or dropped.
     pub async fn run(
         &self,
         context: &dyn SweepContext,
@@ -101,7 +103,11 @@ impl Sweeper {
                 .and_then(|metadata| metadata.store_id());
             if let Some(store_id) = known {
                 tier.cold.set_store_id(store_id);
-                tokio::join!(self.protect_inherited(tier, store_id), self.sweep_periodically(tier, context));
+                tokio::join!(
+                    self.protect_inherited(tier, store_id),
+                    self.sweep_periodically(tier, context),
+                    probe::run(&self.vnodes, &tier.cold)
+                );
             }
             // Also without sweeps, because the caller's `context` serves the uploads.
             std::future::pending::<()>().await;
