@@ -6,6 +6,7 @@ mod grants;
 mod kafka;
 mod keep;
 mod keep_local;
+mod replica;
 mod retype;
 mod retype_readers;
 mod stables;
@@ -52,8 +53,24 @@ impl Engine {
     }
 
     /// As [`Self::define`], with a note if a KEEP was not set because its table exists, if SS_KEEPLOCAL moves nothing,
-    /// if SET TAG gives two tables the same series, or on grants.
+    /// if SET TAG gives two tables the same series, if new replicas share objects, or on grants.
     pub(crate) fn define_with_note<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        statement: Statement,
+    ) -> BoxFuture<'a, Result<Option<String>>> {
+        let Some(info) = self.gaining_replicas(&statement) else {
+            return self.define_with_own_note(session, cx, statement);
+        };
+        Box::pin(async move {
+            let own = self.define_with_own_note(session, cx, statement).await?;
+            let shared = self.shared_objects_note(&info).await;
+            Ok(own.into_iter().chain(shared).reduce(|own, shared| format!("{own}; {shared}")))
+        })
+    }
+
+    fn define_with_own_note<'a>(
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,

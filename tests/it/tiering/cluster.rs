@@ -1,5 +1,6 @@
 //! Three nodes that share a cold store.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -215,4 +216,38 @@ async fn extended_compact_names_a_replica_that_it_has_skipped() {
     cluster.await_healthy().await;
     compact(&db, "COMPACT DATABASE d").await;
     wait_for("no replica uses an old object", || async { !old[2].exists() }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "extended suite: three nodes"]
+async fn extended_raising_replica_says_that_objects_are_shared_until_they_move_again() {
+    let store = Store::directory();
+    let (mut cluster, db) = start(&store, &[], "").await;
+    query(&db, "CREATE DATABASE e VGROUPS 1 SS_KEEPLOCAL 1d").await;
+    for (database, is_noted) in [("d", true), ("e", false), ("d", false)] {
+        let output = cluster.node(1).run("sql", &["-s", &format!("ALTER DATABASE {database} REPLICA 3")]);
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stderr).contains("share the objects"),
+            is_noted,
+            "{output:?}"
+        );
+        wait_for("the replicas exist", || async { query(&db, "SHOW TRANSACTIONS").await.is_empty() }).await;
+    }
+    await_stubs(&cluster, &NODES).await;
+    cluster.await_healthy().await;
+    let objects = || {
+        BTreeSet::from_iter(NODES.iter().flat_map(|&id| stubs(cluster.node(id))).map(|stub| key_of(&stub)))
+    };
+    assert_eq!(objects().len(), DAYS);
+
+    query(&db, "ALTER DATABASE d SS_KEEPLOCAL 0").await;
+    wait_for("the files are local", || async {
+        sql_refusal(&db, "SSMIGRATE DATABASE d TO LOCAL").await.is_none()
+    })
+    .await;
+    query(&db, "ALTER DATABASE d SS_KEEPLOCAL 1d").await;
+    query(&db, "SSMIGRATE DATABASE d").await;
+    await_stubs(&cluster, &NODES).await;
+    assert_eq!(objects().len(), 3 * DAYS);
 }
