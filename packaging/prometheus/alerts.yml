@@ -156,6 +156,7 @@ groups:
           description: The console, SHOW VNODES or SHOW SCRUBS names the file. Check the disk. See docs/operations.md.
           runbook: docs/runbook.md#tidemarkdamageddata
 
+      # During an outage, a node repeats a request at least every two minutes, plus the time that it takes to fail.
       - alert: TidemarkColdStoreFailing
         expr: increase(tidemark_tier_failed_requests_total[5m]) > 0
         for: 10m

@@ -104,6 +104,33 @@ tests:
         eval_time: 30m
         exp_samples: []
 
+  # The store is unavailable for three hours. Node a probes it. Node b has only files that wait to move, and each of its
+  # attempts hangs for a minute. Node c is restarted after an hour. Node d fails for two minutes.
+  - name: an outage of the cold store fires for as long as it lasts
+    interval: 1m
+    input_series:
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="a"}
+        values: 0+2x180 360x20
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="b"}
+        values: >-
+          0 1 2 3 4 5 5 6 7 7 8x2 9x2 10x2 11x2 12x2 13x2 14x2 15x2 16x2 17x2 18x2 19x2 20x2 21x2 22x2 23x2 24x2 25x2
+          26x2 27x2 28x2 29x2 30x2 31x2 32x2 33x2 34x2 35x2 36x2 37x2 38x2 39x2 40x2 41x2 42x2 43x2 44x2 45x2 46x2 47x2
+          48x2 49x2 50x2 51x2 52x2 53x2 54x2 55x2 56x2 57x2 58x2 59x2 60x2 61x2 62x2 63x2 64x22
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="c"}
+        values: 0+2x60 0 0 1+2x117 235x20
+      - series: tidemark_tier_failed_requests_total{job="tidemark", instance="d"}
+        values: 0 2 4x198
+    promql_expr_test:
+      - expr: sum by (instance) (count_over_time(ALERTS{alertname="TidemarkColdStoreFailing", alertstate="firing"}[9990s]))
+        eval_time: 180m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 167 }
+          - { labels: '{instance="b"}', value: 167 }
+          - { labels: '{instance="c"}', value: 167 }
+      - expr: ALERTS
+        eval_time: 186m
+        exp_samples: []
+
   - name: a sweep may wait for hours, but not for longer
     interval: 1m
     input_series:
