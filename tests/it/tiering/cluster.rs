@@ -207,7 +207,7 @@ async fn extended_compact_names_a_replica_that_it_has_skipped() {
         "SELECT status FROM information_schema.ins_compacts WHERE status NOT IN ('waiting', 'running')";
     wait_for("the compaction ends", || async { !query(&db, ended).await.is_empty() }).await;
     assert_eq!(sorted_rows(&db, ended).await, ["failed"]);
-    let note = query(&db, "SHOW COMPACTS").await[0].by_name::<String>("note").unwrap();
+    let note = query(&db, "SHOW COMPACTS").await.iter().next().unwrap().by_name::<String>("note").unwrap();
     assert!(note.starts_with(&format!("vgroup {vgroup}: ")) && note.contains("dnodes=3;"), "{note}");
     wait_for("the others are compacted", || async { !old[0].exists() && !old[1].exists() }).await;
     assert!(old[2].exists());

@@ -3,6 +3,8 @@
 use std::fs;
 
 use client::Code;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 use super::rows::START_MS;
 use super::site::{Site, failure, total};
@@ -22,28 +24,30 @@ fn write(site: &Site, parameters: &str, lines: &str) -> u16 {
     status(&post(&site.server, &format!("/write?db=d&precision=ms{parameters}"), lines))
 }
 
-/// Old points, one a second.
+/// Old points, one a second. `RANDOM` in `fields` is a random number, because a stub has all of a file of a few KiB.
 fn history(series: &str, fields: &str, count: i64) -> String {
-    String::from_iter((0..count).map(|n| format!("{series} {fields} {}\n", START_MS + n * 1_000)))
+    let mut random = StdRng::seed_from_u64(1);
+    let mut fields = || fields.replace("RANDOM", &random.random::<f64>().to_string());
+    String::from_iter((0..count).map(|n| format!("{series} {} {}\n", fields(), START_MS + n * 1_000)))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_column_widens_without_the_store_although_a_late_row_overlaps_its_files() {
     let site = site().await;
-    assert_eq!(write(&site, "", &history("m,host=a", "w=1i", 500)), 204);
+    assert_eq!(write(&site, "", &history("m,host=a", "w=1i,z=RANDOM", 3_000)), 204);
     query(&site.db, "SSMIGRATE DATABASE d").await;
     assert_eq!(total(&site.db, "remote_files").await, 1);
     site.store.set_mounted(false);
     assert_eq!(write(&site, "", &format!("m,host=a w=2i {}", START_MS + 500)), 204);
     assert_eq!(write(&site, "", "m,host=a w=0.5"), 204);
-    assert_eq!(number(&site.db, "SELECT COUNT(*) FROM d.m WHERE ts > NOW - 1h AND w = 0.5").await, 1);
+    assert_eq!(number(&site.db, "SELECT COUNT(*) FROM d.m WHERE _ts > NOW - 1h AND w = 0.5").await, 1);
 }
 
 /// Only the file can tell whether its one large integer is the row that was overwritten.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_value_that_needs_the_store_is_not_rejected_in_an_outage() {
     let site = site().await;
-    assert_eq!(write(&site, "", &history("m,host=a", "w=1i", 500)), 204);
+    assert_eq!(write(&site, "", &history("m,host=a", "w=1i,z=RANDOM", 3_000)), 204);
     assert_eq!(write(&site, "", &format!("m,host=a w={}i {START_MS}", i64::MAX)), 204);
     query(&site.db, "SSMIGRATE DATABASE d").await;
     assert_eq!(write(&site, "", &format!("m,host=a w=1i {START_MS}")), 204);
@@ -66,7 +70,7 @@ async fn a_value_that_needs_the_store_is_not_rejected_in_an_outage() {
 async fn influxql_shows_the_schema_and_reads_recent_points_without_the_store() {
     let site = site().await;
     // Few points have no block sums.
-    let old = [("m,host=a", "x=1", 500), ("m,host=b", "x=1,y=1", 3), ("retired,host=c", "z=1", 3)];
+    let old = [("m,host=a", "x=RANDOM", 3_000), ("m,host=b", "x=1,y=1", 3), ("retired,host=c", "z=1", 3)];
     for (series, fields, count) in old {
         assert_eq!(write(&site, "", &history(series, fields, count)), 204);
     }

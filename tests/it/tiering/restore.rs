@@ -70,7 +70,7 @@ async fn watch(mut restore: Command, copy: &Server) -> (String, u64) {
 pub async fn a_drill_needs_no_room_for_remote_files_and_keeps_to_its_prefix(store: Store) {
     let site = Site::moved(store, &[]).await;
     rows::create(&site.db, "e", "SS_KEEPLOCAL 1d").await;
-    rows::create(&site.db, "near", "").await;
+    rows::create(&site.db, "hot", "").await;
     let file_bytes = data_sizes(&site.server.data_dir()).into_iter().max().unwrap();
     query(&site.db, "INSERT INTO d.c0 VALUES (now, 0, 'in a file')").await;
     for sql in ["SSMIGRATE DATABASE e", "FLUSH DATABASE d", "INSERT INTO d.c1 VALUES (now, 0, 'in the WAL')"]
@@ -97,7 +97,7 @@ pub async fn a_drill_needs_no_room_for_remote_files_and_keeps_to_its_prefix(stor
     let prefix = format!("{}/", store_id(&db).await);
     assert!(report.contains(&format!("/{prefix}")), "{prefix} {report}");
     await_sweep(&db, "in use: 4, unused: 0").await;
-    for database in ["d", "e", "near"] {
+    for database in ["d", "e", "hot"] {
         let sql = format!("SELECT tbname, * FROM {database}.m");
         assert!(sorted_rows(&db, &sql).await == sorted_rows(&site.db, &sql).await, "{database}");
     }

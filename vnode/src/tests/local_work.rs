@@ -12,6 +12,7 @@ use super::tiering::{DAY_MS, Site};
 use super::*;
 
 const OLD_MS: i64 = -30 * DAY_MS;
+const NOISE_ROWS: i64 = 20_000;
 
 async fn start() -> (Site, Arc<Vnode>) {
     let site = Site::new(Arc::new(StdDisk), 0);
@@ -23,6 +24,15 @@ async fn start() -> (Site, Arc<Vnode>) {
 async fn write(vnode: &Arc<Vnode>, table: &str, first: i64, count: i64, v: i32) {
     let written = Vec::from_iter((first..first + count).map(|tick| (table, tick, v)));
     vnode.write(rows(&written, Some(1))).await.unwrap();
+}
+
+/// Adds the table `z`, whose values add up to 0, and moves the old rows. A stub has all of a file that is only a few KiB long.
+async fn move_with_noise(vnode: &Arc<Vnode>) {
+    let mut chance = ChaCha8Rng::seed_from_u64(1);
+    let values = (0..NOISE_ROWS / 2).map(|_| chance.random_range(0..100)).flat_map(|v| [v, -v]);
+    let written = Vec::from_iter((OLD_MS..).zip(values).map(|(tick, v)| ("z", tick, v)));
+    vnode.write(rows(&written, Some(1))).await.unwrap();
+    vnode.migrate(Direction::ToCold).await.unwrap();
 }
 
 async fn delete(vnode: &Arc<Vnode>, target: DeleteTarget, first: i64, count: i64) {
@@ -47,7 +57,7 @@ async fn a_delete_leaves_the_block_sums_that_it_does_not_overlap() {
         write(&vnode, table, OLD_MS, count, 1).await;
     }
     write(&vnode, "a", 0, 10, 1).await;
-    vnode.migrate(Direction::ToCold).await.unwrap();
+    move_with_noise(&vnode).await;
     let of = |table: &str| DeleteTarget::Table(table.into());
     // Local rows, all remote rows of a table, and some rows of one block.
     for (target, first, count, left, downloads) in [
@@ -56,9 +66,10 @@ async fn a_delete_leaves_the_block_sums_that_it_does_not_overlap() {
         (of("a"), OLD_MS + 10_000, 5, 20_601, true),
     ] {
         delete(&vnode, target, first, count).await;
-        for (sql, expected) in
-            [("SELECT COUNT(*) FROM meter", left), ("SELECT SUM(v) FROM meter WHERE tbname <> 'c'", left - 2)]
-        {
+        for (sql, expected) in [
+            ("SELECT COUNT(*) FROM meter", left + NOISE_ROWS),
+            ("SELECT SUM(v) FROM meter WHERE tbname <> 'c'", left - 2),
+        ] {
             let (reopened, found, has_downloaded) = ask(&site, vnode, sql).await;
             assert_eq!((found, has_downloaded), (expected.to_string(), downloads), "{sql}");
             vnode = reopened;
@@ -83,7 +94,7 @@ async fn stubs_decide_a_change_of_type_although_late_rows_overlap_them() {
     for v in [LARGE - 1, LARGE] {
         let (site, vnode) = start().await;
         write(&vnode, "a", OLD_MS, 20_000, v).await;
-        vnode.migrate(Direction::ToCold).await.unwrap();
+        move_with_noise(&vnode).await;
         write(&vnode, "a", OLD_MS + 5, 1, 1).await;
         for _ in 0..2 {
             assert_eq!(has_misfit(&vnode).await, v == LARGE);
@@ -137,11 +148,11 @@ async fn the_last_time_of_a_table_is_in_its_stub() {
     for (table, count) in [("a", 2), ("b", 600)] {
         write(&vnode, table, OLD_MS, count, 1).await;
     }
-    vnode.migrate(Direction::ToCold).await.unwrap();
+    move_with_noise(&vnode).await;
     write(&vnode, "b", OLD_MS + 5, 1, 2).await;
     delete(&vnode, DeleteTarget::Stable(METER), OLD_MS, 1).await;
     let (vnode, found, has_downloaded) =
-        ask(&site, vnode, "SELECT tbname, LAST_ROW(ts) FROM meter GROUP BY tbname").await;
+        ask(&site, vnode, "SELECT tbname, LAST_ROW(ts) FROM meter WHERE tbname <> 'z' GROUP BY tbname").await;
     let first = START_MS + OLD_MS;
     assert_eq!((found, has_downloaded), (format!("a {}, b {}", first + 1, first + 599), false));
     vnode.close().await.unwrap();

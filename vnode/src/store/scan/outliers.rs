@@ -70,9 +70,8 @@ impl Search<'_> {
                     match page.bounds {
                         // The bounds of integers are values of the page.
                         Some((Key::Integer(min), Key::Integer(max))) => {
-                            if !limits.range.contains(&min) || !limits.range.contains(&max) {
-                                pages.push(page.rows);
-                            }
+                            let fits = limits.range.contains(&min) && limits.range.contains(&max);
+                            pages.extend((!fits).then_some(page.rows));
                         }
                         Some(_) => is_unknown = true,
                         None => {}
