@@ -21,6 +21,7 @@ mod lost_tail;
 mod network;
 mod oracle;
 mod repairs;
+mod replica_changes;
 mod scenarios;
 mod schema;
 mod scrubs;

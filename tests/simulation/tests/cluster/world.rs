@@ -137,7 +137,7 @@ async fn check_recovered(cluster: &Arc<Cluster>) -> Result<()> {
 }
 
 /// The placement and the state of every replica.
-fn describe(cluster: &Cluster) -> String {
+pub fn describe(cluster: &Cluster) -> String {
     let mut groups = vec![(MNODE_GROUP, String::new())];
     for (vgroup, placement) in cluster.metadata().iter().flat_map(|metadata| metadata.placements()) {
         let mnode::Placement { replicas, target, creating, .. } = placement;
