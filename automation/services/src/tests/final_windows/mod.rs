@@ -68,7 +68,8 @@ impl Meters {
 
     /// Makes KEEP end near noon of `day`. Rows of that day are never deleted.
     async fn keep_from(&self, what: &str, day: i64) {
-        let hours = (self.start_ms - self.time(day, 12)) / HOUR_MS;
+        // Before noon, yesterday's noon is more recent than the shortest KEEP allows.
+        let hours = ((self.start_ms - self.time(day, 12)) / HOUR_MS).max(24);
         self.f.sql(&format!("ALTER {what} KEEP {hours}h")).await;
     }
 
