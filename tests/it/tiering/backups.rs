@@ -3,24 +3,22 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 
 use client::Connection;
 use rand::rngs::StdRng;
 use rand::{RngCore as _, SeedableRng as _};
 
-use super::proxy::Fault;
 use super::rows::{DAY_MS, START_MS};
 use super::site::{total, vgroup};
 use super::store::Store;
 use crate::streams::sorted_rows;
 use crate::support::{Cluster, ClusterOptions, Server, connect, query, sql_refusal, tidemark, wait_for};
 
-const DAYS: i64 = 24;
+const DAYS: i64 = 4;
 const ALL_ROWS: &str = "SELECT ts, pad FROM d.t";
 
-/// Returns the cluster and the remote bytes of one replica. Each day has a file.
-async fn start(store: &Store) -> (Cluster, u64) {
+/// Each day has a file.
+async fn start(store: &Store) -> Cluster {
     let variables = store.variables(&[]);
     let mut cluster =
         Cluster::start_with(ClusterOptions { variables, proxies: false, ..ClusterOptions::default() }).await;
@@ -44,10 +42,10 @@ async fn start(store: &Store) -> (Cluster, u64) {
     }
     query(&db, "SSMIGRATE DATABASE d").await;
     assert_eq!(total(&db, "remote_files").await, 3 * DAYS);
-    (cluster, total(&db, "remote_bytes").await.cast_unsigned() / 3)
+    cluster
 }
 
-async fn insist(db: &Connection, sql: &str) {
+pub async fn insist(db: &Connection, sql: &str) {
     wait_for("the statement succeeds", || async { sql_refusal(db, sql).await.is_none() }).await;
 }
 
@@ -88,7 +86,7 @@ async fn assert_restores(cluster: Cluster, destination: &Path) {
 #[ignore = "extended suite: three nodes"]
 async fn extended_a_backup_has_the_same_replica_after_a_failover_and_all_acknowledged_rows() {
     let (store, destination) = (Store::directory(), tempfile::TempDir::new().unwrap());
-    let (mut cluster, _) = start(&store).await;
+    let mut cluster = start(&store).await;
     let first = back_up(cluster.node(1), destination.path());
     assert_eq!(first.len() as i64, DAYS);
     for node in [2, 3] {
@@ -99,30 +97,5 @@ async fn extended_a_backup_has_the_same_replica_after_a_failover_and_all_acknowl
         assert!(back_up(cluster.node(node), destination.path()).is_superset(&first));
         assert_eq!(total(&db, "downloaded_bytes").await, downloaded);
     }
-    assert_restores(cluster, destination.path()).await;
-}
-
-pub async fn a_killed_backup_and_a_failover_download_the_history_once(store: Store) {
-    let destination = tempfile::TempDir::new().unwrap();
-    let (mut cluster, history_bytes) = start(&store).await;
-    let proxy = store.proxy();
-    proxy.set(Fault::HangAfter(DAYS as usize * 2 / 3));
-    let mut killed = tidemark();
-    killed.args(["backup", "-h", cluster.node(1).address()]).arg(destination.path());
-    let mut killed = killed.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    wait_for("both readers hang", || async { proxy.counts().hanging >= 2 }).await;
-    killed.kill().unwrap();
-    killed.wait().unwrap();
-    let before_bytes = proxy.counts().downloaded_bytes;
-    assert!(before_bytes > history_bytes / 2, "{before_bytes} of {history_bytes}");
-
-    proxy.set(Fault::None);
-    for node in [2, 3] {
-        fail_over(&mut cluster).await;
-        back_up(cluster.node(node), destination.path());
-    }
-    let bytes = before_bytes + proxy.counts().downloaded_bytes;
-    eprintln!("downloaded {bytes} of {history_bytes} bytes");
-    assert!(bytes * 10 < history_bytes * 13, "{bytes} of {history_bytes}");
     assert_restores(cluster, destination.path()).await;
 }

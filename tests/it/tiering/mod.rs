@@ -7,6 +7,7 @@ mod backups;
 mod cluster;
 mod directory;
 mod faults;
+mod large_history;
 mod outage;
 mod ports;
 mod proxy;
@@ -77,7 +78,7 @@ in_buckets!(
 
 slowly_in_buckets!(
     acceptance::an_hour_downloads_under_2_percent_of_a_gibibyte,
-    backups::a_killed_backup_and_a_failover_download_the_history_once,
+    large_history::four_times_the_disk_is_backed_up_and_restored_through_faults,
     cluster::replicas_move_without_downloads_and_outlast_faults,
 );
 
