@@ -44,8 +44,7 @@ pub(super) async fn create(repository: &Repository, args: &BackupArgs) -> Result
     } else {
         let text = format!("the backup lacks {}", counted(missing.len(), "vgroup"));
         Err(Error::text(Code::Damaged, text)
-            .hint("it has everything else; bring the missing vgroups online or drop them with DROP VGROUP id UNSAFE, \
-                 and take another backup"))
+            .hint("it has everything else; remove the cause that is named above, and take another backup"))
     };
     match created.lock_error {
         // Credentials that may only add objects are enough for a backup, but not for pruning.
