@@ -181,6 +181,31 @@ fn aggregates_are_the_same_from_sums_and_from_rows() {
 }
 
 #[test]
+fn sums_of_64_bit_integers_use_block_sums_unless_those_have_wrapped() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE d VGROUPS 1; CREATE STABLE d.s (ts TIMESTAMP, i BIGINT, u BIGINT UNSIGNED) TAGS (g INT)",
+    );
+    for (table, i, u) in [(0, -3, 5), (1, i64::MAX, u64::MAX), (2, -i64::MAX, 1 << 56)] {
+        let rows: String = (0..200).map(|ms| format!("(now+{ms}a, {i}, {u})")).collect();
+        server.sql(&format!("INSERT INTO d.c{table} USING d.s TAGS ({table}) VALUES {rows}"));
+    }
+    let queries = [
+        "SELECT SUM(i), MIN(i) FROM d.s",
+        "SELECT g, MAX(i), AVG(i), AVG(u) FROM d.s GROUP BY g ORDER BY g",
+        "SELECT SUM(u) FROM d.s WHERE g <> 1",
+    ];
+    let from_memory = queries.map(|query| server.sql(query));
+    assert!(from_memory[0].contains("-600"), "{}", from_memory[0]);
+    server.sql("FLUSH DATABASE d");
+    assert_eq!(queries.map(|query| server.sql(query)), from_memory);
+    for query in queries {
+        let plan = server.sql(&format!("EXPLAIN {query}"));
+        assert!(plan.contains("SummedBlocks"), "{query}: {plan}");
+    }
+}
+
+#[test]
 fn average_of_flushed_nulls_is_null() {
     let server = Server::start();
     // Enough rows for a block sum.

@@ -446,6 +446,24 @@ pub struct Summand {
     pub column: ColumnId,
     /// Blocks in which it is NULL somewhere are of no use.
     pub in_every_row: bool,
+    /// Set if its integers are added up, to whether they are signed. Blocks whose sum may have wrapped are of no use.
+    pub adds_signed: Option<bool>,
+}
+
+impl Summand {
+    /// Any block with known statistics is of use.
+    #[must_use]
+    pub const fn of(column: ColumnId) -> Self {
+        Self { column, in_every_row: false, adds_signed: None }
+    }
+
+    /// Whether `sum` can stand for its block of `rows` rows.
+    #[must_use]
+    pub fn accepts(&self, sum: &BlockSum, rows: u64) -> bool {
+        sum.is_known()
+            && (sum.count == rows || !self.in_every_row)
+            && !self.adds_signed.is_some_and(|is_signed| sum.may_have_wrapped(is_signed))
+    }
 }
 
 /// A scan of which some rows are summed up. Each row is either among the rows or in one of the blocks, or its table has
@@ -518,6 +536,13 @@ impl BlockSum {
     #[must_use]
     pub const fn is_known(&self) -> bool {
         self.count != u64::MAX
+    }
+
+    /// Whether the sum of these integers may lie outside the range of an `i64`.
+    #[must_use]
+    pub fn may_have_wrapped(&self, is_signed: bool) -> bool {
+        let size = |bits: u64| if is_signed { bits.cast_signed().unsigned_abs() } else { bits };
+        size(self.min).max(size(self.max)).saturating_mul(self.count) > i64::MAX.cast_unsigned()
     }
 
     /// Its numbers in the order of the fields.

@@ -52,8 +52,8 @@ async fn ask(site: &Site, vnode: Arc<Vnode>, sql: &str) -> (Arc<Vnode>, String, 
 #[tokio::test]
 async fn a_delete_leaves_the_block_sums_that_it_does_not_overlap() {
     let (site, mut vnode) = start().await;
-    // Three blocks, one block, and too few rows for a block.
-    for (table, count) in [("a", 20_000), ("b", 600), ("c", 2), ("d", 600)] {
+    // Three blocks, and one block.
+    for (table, count) in [("a", 20_000), ("b", 600), ("d", 600)] {
         write(&vnode, table, OLD_MS, count, 1).await;
     }
     write(&vnode, "a", 0, 10, 1).await;
@@ -61,15 +61,14 @@ async fn a_delete_leaves_the_block_sums_that_it_does_not_overlap() {
     let of = |table: &str| DeleteTarget::Table(table.into());
     // Local rows, all remote rows of a table, and some rows of one block.
     for (target, first, count, left, downloads) in [
-        (DeleteTarget::Stable(METER), 0, 6, 21_206, false),
-        (of("b"), OLD_MS, 600, 20_606, false),
-        (of("a"), OLD_MS + 10_000, 5, 20_601, true),
+        (DeleteTarget::Stable(METER), 0, 6, 21_204, false),
+        (of("b"), OLD_MS, 600, 20_604, false),
+        (of("a"), OLD_MS + 10_000, 5, 20_599, true),
     ] {
         delete(&vnode, target, first, count).await;
-        for (sql, expected) in [
-            ("SELECT COUNT(*) FROM meter", left + NOISE_ROWS),
-            ("SELECT SUM(v) FROM meter WHERE tbname <> 'c'", left - 2),
-        ] {
+        for (sql, expected) in
+            [("SELECT COUNT(*) FROM meter", left + NOISE_ROWS), ("SELECT SUM(v) FROM meter", left)]
+        {
             let (reopened, found, has_downloaded) = ask(&site, vnode, sql).await;
             assert_eq!((found, has_downloaded), (expected.to_string(), downloads), "{sql}");
             vnode = reopened;

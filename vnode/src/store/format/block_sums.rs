@@ -130,13 +130,11 @@ pub(crate) fn converted(sum: BlockSum, from: &DataType, to: &DataType) -> BlockS
     if to.is_integer() {
         return sum;
     }
-    let value =
-        |bits: u64| if from.is_signed_integer() { i128::from(bits.cast_signed()) } else { i128::from(bits) };
-    let may_have_wrapped =
-        value(sum.min).abs().max(value(sum.max).abs()).saturating_mul(sum.count.into()) > i64::MAX.into();
-    if may_have_wrapped {
+    if sum.may_have_wrapped(from.is_signed_integer()) {
         return BlockSum::UNKNOWN;
     }
+    let value =
+        |bits: u64| if from.is_signed_integer() { i128::from(bits.cast_signed()) } else { i128::from(bits) };
     let [_, total, min, max, first, last] = sum.numbers().map(|bits| (value(bits) as f64).to_bits());
     BlockSum { count: sum.count, sum: total, min, max, first, last }
 }

@@ -191,10 +191,7 @@ impl Summing {
                 let sum = place.map_or(BlockSum::EMPTY, |at| blocks.sum(block, at));
                 change.map_or(sum, |(stored, wanted)| converted(sum, stored, wanted))
             }));
-            let serves = |(sum, summand): (&BlockSum, &Summand)| {
-                sum.is_known() && (sum.count == rows.end - rows.start || !summand.in_every_row)
-            };
-            sums.iter().zip(summands).all(serves)
+            sums.iter().zip(summands).all(|(sum, summand)| summand.accepts(sum, rows.end - rows.start))
         };
         for of_table in std::mem::take(selected) {
             let (table, rows) = (of_table.table, &of_table.rows);

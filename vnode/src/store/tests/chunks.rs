@@ -156,7 +156,7 @@ fn sums_answer_for_the_tables_without_late_rows() {
     let plan = ScanPlan { order: ScanOrder::Any, ..sensors.fixture.plan(&[i]) };
     let mut scan = Scan::new(plan.clone(), sensors.fixture.store.snapshot().inputs(&plan));
     let blocks = Arc::default();
-    scan.use_block_sums(&[Summand { column: i, in_every_row: false }], false, Arc::clone(&blocks));
+    scan.use_block_sums(&[Summand::of(i)], false, Arc::clone(&blocks));
     let number = |cell: &Cell| if let Cell::Int(value) = cell { i64::from(*value) } else { 0 };
     let (mut count, mut total) = (0, 0);
     while let Some(batch) = scan.next_batch().unwrap() {

@@ -276,7 +276,7 @@ fn block_sums_are_not_decoded_for_a_short_time_range() {
         let plan = ScanPlan { time, order: ScanOrder::Any, ..fixture.plan(&[f]) };
         let inputs = fixture.store.snapshot().inputs(&plan);
         let mut scan = Scan::new(plan, inputs);
-        scan.use_block_sums(&[Summand { column: f, in_every_row: false }], false, Arc::default());
+        scan.use_block_sums(&[Summand::of(f)], false, Arc::default());
         while scan.next_batch().unwrap().is_some() {}
         assert_eq!(file.cache.blocks(file.number).is_some(), decodes_sums);
     }

@@ -510,11 +510,7 @@ impl World {
         let snapshot = self.fixture.store.snapshot();
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
-        scan.use_block_sums(
-            &[Summand { column: column.id, in_every_row: false }],
-            false,
-            Arc::clone(&blocks),
-        );
+        scan.use_block_sums(&[Summand::of(column.id)], false, Arc::clone(&blocks));
         while let Some(batch) = scan.next_batch().unwrap() {
             for (name, _, cells) in rows(&[batch]) {
                 let sum = found.entry(name).or_default();
@@ -552,7 +548,11 @@ impl World {
         let snapshot = self.fixture.store.snapshot();
         let mut scan = Scan::new(plan.clone(), snapshot.inputs(&plan));
         let blocks = Arc::default();
-        scan.use_block_sums(&[Summand { column: column.id, in_every_row: true }], true, Arc::clone(&blocks));
+        scan.use_block_sums(
+            &[Summand { in_every_row: true, ..Summand::of(column.id) }],
+            true,
+            Arc::clone(&blocks),
+        );
         let mut found: BTreeMap<String, (i64, Quarters)> = BTreeMap::new();
         let mut see = |name: String, ts: i64, v: Quarters| {
             let newest = found.entry(name).or_insert((ts, v));

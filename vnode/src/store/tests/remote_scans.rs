@@ -259,7 +259,7 @@ async fn recent_rows_and_block_sums_download_nothing() {
     let newest = rows(&batches(&snapshot, ScanPlan { top: Some(top), ..all.clone() }));
     assert_eq!(newest.iter().map(|row| row.1).max(), Some(3 * DURATION + 59));
 
-    let summary = Summary { summands: Some(vec![Summand { column: i, in_every_row: false }]), latest: None };
+    let summary = Summary { summands: Some(vec![Summand::of(i)]), latest: None };
     let (blocks, latest) = (Arc::<Mutex<Vec<SummedBlocks>>>::default(), Arc::default());
     let read = drain(snapshot.summing(all, &summary, None, (&blocks, &latest)).unwrap());
     let summed: u64 = blocks.lock().iter().flat_map(|blocks| &blocks.rows).sum();

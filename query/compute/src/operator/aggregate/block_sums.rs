@@ -16,9 +16,12 @@ use crate::error::Invariant as _;
 use crate::function::selector;
 use crate::source::{BlockSum, ScanColumn, Summand, SummedBlocks, TimeRange};
 
+/// Of a 64-bit integer.
+const INTEGER_DIGITS_MAX: u8 = 20;
+
 /// The block statistic that fills a state column.
 #[derive(Clone, Debug)]
-pub(super) enum Statistic {
+enum Statistic {
     Rows,
     Count(ColumnId),
     /// The count in the state of AVG. It is NULL instead of 0, or DataFusion would divide by it.
@@ -46,27 +49,10 @@ pub(super) enum Statistic {
     Seen,
 }
 
-impl Statistic {
-    /// The block sum that the vnode must supply.
-    pub(super) fn summand(&self) -> Option<Summand> {
-        match *self {
-            Self::Count(column)
-            | Self::Divisor(column)
-            | Self::Sum(column)
-            | Self::Min(column)
-            | Self::Max(column) => Some(Summand { column, in_every_row: false }),
-            Self::Selected { column, .. } | Self::TimeOf { column, .. } => {
-                Some(Summand { column, in_every_row: true })
-            }
-            Self::Rows | Self::Time { .. } | Self::Label(_) | Self::Seen => None,
-        }
-    }
-}
-
 /// One column of a partial aggregation's states.
 #[derive(Clone, Debug)]
 pub(super) struct State {
-    pub(super) statistic: Statistic,
+    statistic: Statistic,
     /// How the 64 bits of a value are to be read.
     values: Values,
     data_type: DataType,
@@ -92,6 +78,23 @@ impl Values {
 }
 
 impl State {
+    /// The block sum that the vnode must supply.
+    pub(super) fn summand(&self) -> Option<Summand> {
+        use Statistic::*;
+        match self.statistic {
+            Sum(column) if self.values != Values::Float => {
+                Some(Summand { adds_signed: Some(self.values == Values::Signed), ..Summand::of(column) })
+            }
+            Count(column) | Divisor(column) | Sum(column) | Min(column) | Max(column) => {
+                Some(Summand::of(column))
+            }
+            Selected { column, .. } | TimeOf { column, .. } => {
+                Some(Summand { in_every_row: true, ..Summand::of(column) })
+            }
+            Rows | Time { .. } | Label(_) | Seen => None,
+        }
+    }
+
     /// The states of a call on columns of `schema`; `None` for one that blocks do not answer.
     pub(super) fn of(
         call: &AggregateFunctionExpr,
@@ -135,15 +138,11 @@ impl State {
         let values = Values::of(column_type)?;
         let state =
             |statistic, data_type: &DataType| Self { statistic, values, data_type: data_type.clone() };
-        // Sums of blocks have 64 bits, which those of 64-bit integers may leave. Of narrower ones they need 45, and a double
-        // has 53.
-        let can_sum = |to: &DataType| match values {
-            Values::Float => *to == DataType::Float64,
-            _ => {
-                column_type.primitive_width() <= Some(4)
-                    && (Values::of(to).is_some())
-                    && to.primitive_width() == Some(8)
-            }
+        let added_type = arg.data_type(schema).ok()?;
+        let can_sum = |to: &DataType| match (values, &added_type) {
+            (Values::Float, _) => *to == DataType::Float64,
+            (_, DataType::Decimal128(digits, 0)) => *digits >= INTEGER_DIGITS_MAX,
+            _ => Values::of(to).is_some() && to.primitive_width() == Some(8),
         };
         Some(match (name, types.as_slice()) {
             ("count", [to @ DataType::Int64]) if !is_cast => vec![state(Statistic::Count(id), to)],
@@ -202,7 +201,7 @@ impl State {
         }
         states.push(signed(Statistic::Seen, seen_type));
         // Sums are of numbers only.
-        let mut summed = states.iter().filter_map(|state| state.statistic.summand());
+        let mut summed = states.iter().filter_map(Self::summand);
         let is_number = |summand: Summand| {
             let place =
                 columns.iter().position(|c| matches!(c, ScanColumn::Column(id) if *id == summand.column));

@@ -78,10 +78,13 @@ impl ScanPushdown {
 /// The columns whose block sums are needed.
 fn summands(states: &[State]) -> Vec<Summand> {
     let mut summands: Vec<Summand> = Vec::new();
-    for statistic in states.iter().filter_map(|state| state.statistic.summand()) {
-        match summands.iter_mut().find(|summand| summand.column == statistic.column) {
-            Some(summand) => summand.in_every_row |= statistic.in_every_row,
-            None => summands.push(statistic),
+    for needed in states.iter().filter_map(State::summand) {
+        match summands.iter_mut().find(|summand| summand.column == needed.column) {
+            Some(summand) => {
+                summand.in_every_row |= needed.in_every_row;
+                summand.adds_signed = summand.adds_signed.or(needed.adds_signed);
+            }
+            None => summands.push(needed),
         }
     }
     summands

@@ -90,9 +90,7 @@ impl ChunkScan {
                 for of in &columns {
                     sums.push(*of.spans.get(index.span).invariant("each span has a sum")?);
                 }
-                let serves = |(sum, summand): (&BlockSum, &Summand)| {
-                    sum.is_known() && (sum.count == rows || !summand.in_every_row)
-                };
+                let serves = |(sum, summand): (&BlockSum, &Summand)| summand.accepts(sum, rows);
                 match is_within && sums.iter().zip(&summing.summands).all(serves) {
                     true => blocks.push(table, rows, time, &sums),
                     false => rest.push(*index),
