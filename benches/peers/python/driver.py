@@ -17,6 +17,7 @@ import pyarrow.compute as pc
 import csv_data
 import history_data
 import remote_write
+import vehicle_data
 from sql import Columns, Params, Rows
 
 Answer = dict[str, object]
@@ -110,11 +111,15 @@ class Calls:
         history_data.write(Path(folder), steps, later_steps)
         return {}
 
-    def load_history(self, file: str) -> Answer:
+    def write_vehicles(self, file: str, rows: int) -> Answer:
+        vehicle_data.write(Path(file), rows)
+        return {}
+
+    def load_parquet(self, data: str, file: str) -> Answer:
         self.table = "readings"
         self.database.drop(self.table)
         started = time.perf_counter()
-        self.database.load_history(file)
+        self.database.load_parquet(data, file)
         return {"seconds": time.perf_counter() - started}
 
     def append_csv(self, file: str) -> Answer:

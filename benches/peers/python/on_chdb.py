@@ -47,6 +47,13 @@ HISTORY_COLUMNS = """ts DateTime64(3, 'UTC'), device LowCardinality(String), sit
     model LowCardinality(String), energy Int64, packets Int64, temperature Float64, voltage Float64, power Float64,
     status LowCardinality(String), error_code Nullable(Int64), note Nullable(String)"""
 
+VEHICLE_COLUMNS = """ts DateTime64(3, 'UTC'), vehicle LowCardinality(String), depot LowCardinality(String),
+    model LowCardinality(String), latitude Float64, longitude Float64, speed Float64, odometer Int64,
+    fuel Nullable(Float64), driver LowCardinality(String), event LowCardinality(String)"""
+
+# By workload: the columns, and the one that names a series.
+PARQUET_TABLES = {"history": (HISTORY_COLUMNS, "device"), "vehicles": (VEHICLE_COLUMNS, "vehicle")}
+
 
 class Database:
     def __init__(self, folder: str) -> None:
@@ -67,8 +74,9 @@ class Database:
         self.session.query(f"CREATE TABLE readings ({FLEET_COLUMNS}) ENGINE = MergeTree ORDER BY (name, ts)")
         self.append_csv(file)
 
-    def load_history(self, file: str) -> None:
-        self.session.query(f"CREATE TABLE readings ({HISTORY_COLUMNS}) ENGINE = MergeTree ORDER BY (device, ts)")
+    def load_parquet(self, data: str, file: str) -> None:
+        columns, series = PARQUET_TABLES[data]
+        self.session.query(f"CREATE TABLE readings ({columns}) ENGINE = MergeTree ORDER BY ({series}, ts)")
         self.session.query(f"INSERT INTO readings SELECT * FROM file('{file}', Parquet)")
 
     def append_csv(self, file: str) -> None:

@@ -49,7 +49,7 @@ class Database:
     def load_csv(self, file: str) -> None:
         self.connection.execute("CREATE TABLE readings AS FROM read_csv(?)", [file])
 
-    def load_history(self, file: str) -> None:
+    def load_parquet(self, _data: str, file: str) -> None:
         self.connection.execute("CREATE TABLE readings AS FROM read_parquet(?)", [file])
         self.connection.execute("CHECKPOINT")
 

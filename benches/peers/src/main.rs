@@ -94,6 +94,8 @@ enum Row {
     ManySeries,
     /// Import and 20 queries over two years of 500 devices, against the faster of DuckDB and chDB.
     History,
+    /// Import and 16 queries over 20,000 vehicles that report at irregular times, against the faster of DuckDB and chDB.
+    Vehicles,
     /// A billion rows into a server with little memory, beside a consumer and a dashboard, against 10 M rows.
     Billion,
     /// 5,000 metrics by remote write, against Prometheus.
@@ -168,6 +170,7 @@ async fn run(args: Args) -> Result<()> {
                 Row::Machines,
                 Row::ManySeries,
                 Row::History,
+                Row::Vehicles,
                 Row::Metrics,
                 Row::Dashboards,
                 Row::Series,
@@ -214,6 +217,7 @@ async fn measure(row: Row, bench: &Bench) -> Result<Vec<Line>> {
         Row::Machines => imported::run(bench, &imported::MACHINES).await?,
         Row::ManySeries => imported::run(bench, &imported::MANY_SERIES).await?,
         Row::History => imported::history(bench).await?,
+        Row::Vehicles => imported::vehicles(bench).await?,
         Row::Billion => storage::billion(bench).await?,
         Row::Metrics => metrics::run(bench).await?,
         Row::Dashboards => storage::dashboards(bench).await?,

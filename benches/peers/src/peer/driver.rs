@@ -67,8 +67,17 @@ pub enum Call<'a> {
         /// Rows per series in the CSV file that follows it.
         later_steps: u64,
     },
-    /// Replaces the table `readings` with the rows of that Parquet file, and flushes them.
-    LoadHistory {
+    /// Generates the file of `python/vehicle_data.py`, unless it is there.
+    WriteVehicles {
+        /// Where to.
+        file: &'a Path,
+        /// Of all vehicles together.
+        rows: u64,
+    },
+    /// Replaces the table `readings` with the rows of a Parquet file, and flushes them.
+    LoadParquet {
+        /// The name of its workload.
+        data: &'a str,
         /// Where it is.
         file: &'a Path,
     },

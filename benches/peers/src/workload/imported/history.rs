@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use super::queries;
+use super::queries::{self, Query};
 use super::report::{Report, Samples};
 use super::systems::Systems;
 use crate::error::{Error, Result};
@@ -22,7 +22,7 @@ const LATER_STEPS: u64 = 20_000;
 const TAGS: &str = "device,site,model";
 /// Small tables, each in a CSV file of its name.
 const LOOKUPS: [&str; 2] = ["sites", "errors"];
-const STATES: [&str; 2] = ["first run after a restart", "third run"];
+pub(super) const STATES: [&str; 2] = ["first run after a restart", "third run"];
 
 /// Measures.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
@@ -38,7 +38,8 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     let mut report = Report::new(names, STATES.len(), queries.len());
     let (mut appends, mut newest_first) = (Samples::default(), Samples::default());
     for round in 0..bench.rounds {
-        let parquet = import_parquet(&mut systems, bench, &folder).await?;
+        let parquet =
+            import_parquet(&mut systems, bench, "history", &folder.join("history.parquet"), TAGS).await?;
         let csv = import_csv(&mut systems, bench, &folder).await?;
         note(&format!("round {round}: Parquet {parquet:.1?} s, CSV {csv:.1?} s"));
         report.import.0.push(with_faster(parquet));
@@ -46,17 +47,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
 
         systems.restart(bench).await?;
         newest_first.0.push(with_faster(systems.ask(newest, true).await?));
-        for (number, query) in queries.iter().enumerate() {
-            systems.restart(bench).await?;
-            let first = systems.ask(query, true).await?;
-            systems.ask(query, false).await?;
-            let third = systems.ask(query, true).await?;
-            note(&format!("{}: first {first:.1?} ms, third {third:.1?} ms", query.name));
-            let samples = report.states.iter_mut().filter_map(|state| state.get_mut(number));
-            for (Samples(rounds), ms) in samples.zip([first, third]) {
-                rounds.push(with_faster(ms));
-            }
-        }
+        ask_after_restarts(&mut systems, bench, queries, &mut report).await?;
     }
     let [rows, later_rows] = [steps, later_steps].map(|steps| thousands(float(steps * DEVICES)));
     let mut lines = vec![
@@ -68,12 +59,38 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-/// Replaces all rows, and returns each system's seconds.
-async fn import_parquet(systems: &mut Systems, bench: &Bench, folder: &Path) -> Result<Vec<f64>> {
-    let file = folder.join("history.parquet");
+/// Adds a round of each query's first and third run to `report`.
+pub(super) async fn ask_after_restarts(
+    systems: &mut Systems,
+    bench: &Bench,
+    queries: &[Query],
+    report: &mut Report,
+) -> Result<()> {
+    for (number, query) in queries.iter().enumerate() {
+        systems.restart(bench).await?;
+        let first = systems.ask(query, true).await?;
+        systems.ask(query, false).await?;
+        let third = systems.ask(query, true).await?;
+        note(&format!("{}: first {first:.1?} ms, third {third:.1?} ms", query.name));
+        let samples = report.states.iter_mut().filter_map(|state| state.get_mut(number));
+        for (Samples(rounds), ms) in samples.zip([first, third]) {
+            rounds.push(with_faster(ms));
+        }
+    }
+    Ok(())
+}
+
+/// Replaces all rows with those of the workload `data`, and returns each system's seconds.
+pub(super) async fn import_parquet(
+    systems: &mut Systems,
+    bench: &Bench,
+    data: &str,
+    file: &Path,
+    tags: &str,
+) -> Result<Vec<f64>> {
     systems.start_empty(bench).await?;
-    let mut seconds = systems.load_peers(&Call::LoadHistory { file: &file }).await?;
-    let ours = systems.load_ours(bench, &file, "readings", Some(TAGS))? + systems.flush().await?;
+    let mut seconds = systems.load_peers(&Call::LoadParquet { data, file }).await?;
+    let ours = systems.load_ours(bench, file, "readings", Some(tags))? + systems.flush().await?;
     seconds.insert(0, ours);
     systems.wait_until_idle().await.map(|()| seconds)
 }
@@ -93,7 +110,7 @@ async fn import_csv(systems: &mut Systems, bench: &Bench, folder: &Path) -> Resu
 }
 
 /// Appends the least of the peers' times, as that of one more system.
-fn with_faster(mut times: Vec<f64>) -> Vec<f64> {
+pub(super) fn with_faster(mut times: Vec<f64>) -> Vec<f64> {
     times.push(times.iter().skip(1).copied().fold(f64::INFINITY, f64::min));
     times
 }

@@ -1,7 +1,7 @@
 //! A CSV file in time order is imported and queried, against DuckDB and chDB in process.
 //!
-//! Each round imports the file anew, and takes the data through the states of its [`Dataset`]. `history.rs` has its
-//! own files and states.
+//! Each round imports the file anew, and takes the data through the states of its [`Dataset`]. `history.rs` and
+//! `vehicles.rs` have their own files and states.
 
 mod answer;
 mod dataset;
@@ -9,6 +9,7 @@ mod history;
 mod queries;
 mod report;
 mod systems;
+mod vehicles;
 
 use self::dataset::{Dataset, State};
 use self::queries::Query;
@@ -22,6 +23,7 @@ use crate::peer::folder;
 
 pub use self::dataset::{FLEET, MACHINES, MANY_SERIES};
 pub use self::history::run as history;
+pub use self::vehicles::run as vehicles;
 
 /// A short query runs up to this often in a round, until its runs have taken [`REPEAT_MS`].
 const RUNS_MAX: usize = 5;
