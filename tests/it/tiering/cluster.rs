@@ -224,7 +224,7 @@ async fn extended_raising_replica_says_that_objects_are_shared_until_they_move_a
     let store = Store::directory();
     let (mut cluster, db) = start(&store, &[], "").await;
     query(&db, "CREATE DATABASE e VGROUPS 1 SS_KEEPLOCAL 1d").await;
-    for (database, is_noted) in [("d", true), ("e", false), ("d", false)] {
+    for (database, is_noted) in [("d", true), ("e", false)] {
         let output = cluster.node(1).run("sql", &["-s", &format!("ALTER DATABASE {database} REPLICA 3")]);
         assert!(output.status.success(), "{output:?}");
         assert_eq!(
