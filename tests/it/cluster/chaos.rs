@@ -11,6 +11,7 @@ use super::absent::AbsentGroup;
 use super::deletes::Deletes;
 use super::history::Event;
 use super::quiet::QuietTopic;
+use super::replica_changes::change_replica;
 use super::workload::{Workload, contents};
 use super::{
     assert_replicas_agree, await_settled, checker, disk_faults, force_leader, hosts, live_vgroups, rest,
@@ -51,11 +52,12 @@ enum Fault {
     HangSync,
     DelaySync,
     AllDisksFull,
+    ChangeReplica,
 }
 
 /// The default run has the first eleven kinds of fault, once each.
 const FAULTS_DEFAULT: usize = 11;
-const FAULTS: [Fault; 21] = {
+const FAULTS: [Fault; 22] = {
     use Fault::*;
     [
         Kill,
@@ -79,6 +81,7 @@ const FAULTS: [Fault; 21] = {
         FlipLastRecord,
         HangSync,
         AllDisksFull,
+        ChangeReplica,
     ]
 };
 
@@ -133,7 +136,7 @@ async fn run(seed: u64, faults: usize) {
         let (fault, victim) = (deck[number % deck.len()], chaos.rng.random_range(1..=NODES));
         eprintln!("{} fault {number}: {fault:?} on dnode {victim}", chrono::Utc::now().format("%T%.3f"));
         let earlier_rows = chaos.workload.acknowledged();
-        if matches!(fault, Fault::FullDisk | Fault::AllDisksFull) {
+        if matches!(fault, Fault::FullDisk | Fault::AllDisksFull | Fault::ChangeReplica) {
             // A full disk may delete what is held.
             absent.catch_up(&chaos.cluster.connect().await).await;
         }
@@ -259,6 +262,7 @@ impl Chaos {
                 workload.await_delivery().await;
             }
             Fault::AllDisksFull => disk_faults::fill_all(cluster).await,
+            Fault::ChangeReplica => change_replica(cluster, victim, other, rng).await,
         }
     }
 

@@ -34,6 +34,7 @@ mod queries;
 mod quiet;
 mod recover;
 mod repair;
+mod replica_changes;
 mod sdk;
 mod sessions;
 mod table_grants;
