@@ -257,6 +257,9 @@ impl ColumnProfile {
             if is_surely_text(text) || self.words.contains(text) {
                 self.booleans += count * u64::from(boolean_word(text).is_some());
                 self.count_values(Kind::String, count, text.len());
+            } else if is_null_word(cell.cell().trimmed()) {
+                self.null_words += count;
+                self.bytes_max = self.bytes_max.max(text.len());
             } else if !text.is_empty() {
                 *other = Some(cell);
             }

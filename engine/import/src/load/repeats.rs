@@ -183,8 +183,9 @@ impl Ascending {
     }
 
     fn contains(&self, ticks: i64, composite: u64) -> bool {
-        let run = self.runs.get(self.runs.partition_point(|run| run.last < ticks));
-        run.or(self.last.as_ref()).is_some_and(|run| {
+        // Most rows that come late are recent.
+        let last = self.last.as_ref().filter(|last| last.first <= ticks);
+        last.or_else(|| self.runs.get(self.runs.partition_point(|run| run.last < ticks))).is_some_and(|run| {
             (run.first..=run.last).contains(&ticks)
                 && run.composite == composite
                 && ticks.abs_diff(run.first).is_multiple_of(run.step)
