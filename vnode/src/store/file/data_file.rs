@@ -19,6 +19,7 @@ use parquet::file::reader::Length as _;
 use wal::disk::{Access, Disk, DiskFile, find_bad_sector};
 
 use super::checksum_reader::ChecksumReader;
+use super::comparisons::Comparisons;
 use super::damage::Damage;
 use super::error::{damaged, io_error};
 use super::local_name::LocalName;
@@ -463,6 +464,8 @@ pub(crate) struct OpenFile {
     pub(crate) cache: Arc<PageCache>,
     pub(crate) number: FileNumber,
     pub(crate) history: ReadHistory,
+    /// With smaller files that overlap it.
+    pub(crate) comparisons: Mutex<Comparisons>,
     chunks: ChecksumReader,
     damage: Arc<Damage>,
     loss: Arc<Loss>,
@@ -522,6 +525,7 @@ impl OpenFile {
             cache: Arc::clone(cache),
             number: cache.file(),
             history: ReadHistory::default(),
+            comparisons: Mutex::default(),
             chunks,
             damage: Arc::clone(&data.damage),
             loss: Arc::clone(&data.loss),

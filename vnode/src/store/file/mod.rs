@@ -4,6 +4,7 @@ mod array_builder;
 mod checksum_reader;
 mod chunk;
 mod column_reader;
+mod comparisons;
 mod damage;
 mod data_file;
 mod decode;

@@ -18,6 +18,7 @@ mod compress;
 mod dictionary;
 mod dictionary_filter;
 mod direct_scan;
+mod distinct_times;
 mod error;
 mod file_source;
 mod last_rows;

@@ -74,7 +74,7 @@ pub(crate) struct Scan {
     /// Rows that the limit still allows.
     remaining: usize,
     /// Rows that merges have produced.
-    merged_rows: usize,
+    pub(in crate::store) merged_rows: usize,
     summing: Option<Summing>,
     latest: Option<Latest>,
 }
@@ -234,7 +234,9 @@ impl Scan {
             }
             (None, None, Some(group)) => {
                 let is_skipped = self.top.as_ref().is_some_and(|top| top.postpones(group));
-                is_skipped || group.files.iter().all(|file| file.is_open())
+                // The timestamps of large files that overlap may be compared.
+                let is_long = group.files.len() > 1 && group.estimated_rows(&self.plan.tables) > SORT_ROWS;
+                is_skipped || (!is_long && group.files.iter().all(|file| file.is_open()))
             }
             _ => true,
         }

@@ -86,7 +86,7 @@ impl MergeInputs {
         let mut direct = if self.files.len() == 1 && self.memtables.is_empty() {
             std::mem::take(&mut self.files)
         } else if plan.order == ScanOrder::Any {
-            take_isolated(&mut self.files, &self.memtables, plan.owner)?
+            take_isolated(&mut self.files, &self.memtables, plan)?
         } else {
             Vec::new()
         };

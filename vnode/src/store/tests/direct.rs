@@ -14,7 +14,7 @@ use crate::store::scan::BATCH_ROWS;
 const TABLES: u64 = 60;
 
 /// Rows of each table at the times that `times` gives for it.
-fn write(fixture: &mut Fixture, model: &mut Model, times: impl Fn(i64) -> std::ops::Range<i64>) {
+fn write<T: Iterator<Item = i64>>(fixture: &mut Fixture, model: &mut Model, times: impl Fn(i64) -> T) {
     let columns = ["f", "i", "s", "b"].map(|name| fixture.catalogue.id(name)).to_vec();
     let rng = &mut ChaCha8Rng::seed_from_u64(fixture.version);
     let mut row = |table: u64, ts: i64| {
@@ -48,6 +48,35 @@ fn live() -> (Fixture, Model) {
     fixture.flush();
     write(&mut fixture, &mut model, |table| 800 + table..900);
     (fixture, model)
+}
+
+/// Three files whose rows interleave. Only tables that `repeats` selects have a time in two of them.
+fn late(repeats: impl Fn(i64) -> bool) -> (Fixture, Model) {
+    let (mut fixture, mut model) = (Fixture::new(), Model::default());
+    for (file, rests) in [2..10, 0..1, 1..2].into_iter().enumerate() {
+        let (rests, repeats) = (&rests, &repeats);
+        write(&mut fixture, &mut model, |table| {
+            // The first, the last or a middle row of either earlier file.
+            let repeated = [0, 2, 500, 502, 990, 999][usize::try_from(table).unwrap() % 6];
+            (0..DURATION).filter(move |ts| {
+                rests.contains(&(ts % 10)) || (file == 2 && repeats(table) && *ts == repeated)
+            })
+        });
+        fixture.flush();
+    }
+    (fixture, model)
+}
+
+#[test]
+fn late_rows_need_no_merge_unless_they_repeat_a_time() {
+    for (repeating, expected) in [(0..0, 0), (11..23, 12 * DURATION)] {
+        let (fixture, model) = late(|table| repeating.contains(&table));
+        let plan = ScanPlan { order: ScanOrder::Any, ..fixture.plan(&[]) };
+        let mut scan = Scan::new(plan.clone(), fixture.store.snapshot().inputs(&plan));
+        let rows: usize =
+            std::iter::from_fn(|| scan.next_batch().unwrap()).map(|batch| batch.num_rows()).sum();
+        assert_eq!((rows, scan.merged_rows), (model.rows.len(), usize::try_from(expected).unwrap()));
+    }
 }
 
 fn compare(fixture: &Fixture, model: &Model, rng: &mut ChaCha8Rng) {
@@ -152,7 +181,7 @@ fn a_filter_does_not_fail_on_an_outlier_that_it_must_not_see() {
 #[test]
 fn scans_of_many_blocks_equal_the_model() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
-    for (mut fixture, mut model) in [one_file(), live()] {
+    for (mut fixture, mut model) in [one_file(), live(), late(|table| table % 5 == 0)] {
         for round in 0..30 {
             if round == 10 {
                 for (table, first, last_inclusive) in
