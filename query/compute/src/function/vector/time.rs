@@ -6,6 +6,7 @@ use arrow::array::{
     Array as _, ArrowPrimitiveType, Int64Array, NullBufferBuilder, PrimitiveArray, StringArray, StringBuilder,
 };
 use arrow::buffer::NullBuffer;
+use hashbrown::hash_map::{Entry, HashMap};
 use model::Zone;
 
 use super::integers::Divisor;
@@ -175,6 +176,8 @@ pub(crate) struct Runs<'a> {
     length: i64,
     period: Option<Period>,
     next_row: usize,
+    /// Where the period of the latest run begins, if its time is ordinary.
+    period_start: Option<i64>,
 }
 
 impl<'a> Runs<'a> {
@@ -186,6 +189,7 @@ impl<'a> Runs<'a> {
             length,
             period: Period::new(length, calendar),
             next_row: 0,
+            period_start: None,
         }
     }
 
@@ -194,15 +198,20 @@ impl<'a> Runs<'a> {
         Self::new(times, calendar, DAY_S * calendar.precision.ticks_per_second())
     }
 
-    /// Calls `f` once for each run, and repeats its result.
+    /// Calls `f` at most once for each run, and repeats its result. The periods of one table recur in the next.
     pub(crate) fn map<T: ArrowPrimitiveType, E>(
-        self,
+        mut self,
         f: &mut dyn FnMut(i64) -> Result<Option<T::Native>, E>,
     ) -> Result<PrimitiveArray<T>, E> {
         let times = self.times;
         let (mut values, mut valid) = (Vec::with_capacity(times.len()), NullBufferBuilder::new(times.len()));
-        for (ticks, rows) in self {
-            let value = ticks.map(&mut *f).transpose()?.flatten();
+        let mut known = HashMap::new();
+        while let Some((ticks, rows)) = self.next() {
+            let value = match self.period_start.map(|start| known.entry(start)) {
+                Some(Entry::Occupied(entry)) => *entry.get(),
+                Some(Entry::Vacant(entry)) => *entry.insert(ticks.map(&mut *f).transpose()?.flatten()),
+                None => ticks.map(&mut *f).transpose()?.flatten(),
+            };
             values.resize(rows.end, value.unwrap_or_default());
             if value.is_some() {
                 valid.append_n_non_nulls(rows.len())
@@ -235,13 +244,16 @@ impl Iterator for Runs<'_> {
         let first = self.next_row;
         let (&ticks, rest) = self.times.values().get(first..)?.split_first()?;
         let is_valid = self.times.is_valid(first);
-        self.next_row += 1;
+        (self.next_row, self.period_start) = (first + 1, None);
         if let Some(period) = self.period.filter(|_| is_valid)
             && let Some(offset) = self.offsets.at(ticks)
         {
             let (start, span) = (ticks - period.elapsed(ticks + offset), &self.offsets.span);
             let period = start.max(span.start)..(start + self.length).min(span.end);
-            self.next_row += rest.iter().position(|ticks| !period.contains(ticks)).unwrap_or(rest.len());
+            let chunks = rest.as_chunks::<8>().0.iter();
+            let whole = 8 * chunks.take_while(|chunk| all_within(*chunk, period.clone())).count();
+            self.next_row += whole + rest[whole..].iter().take_while(|ticks| period.contains(ticks)).count();
+            self.period_start = Some(period.start);
         }
         Some((is_valid.then_some(ticks), first..self.next_row))
     }
