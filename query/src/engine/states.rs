@@ -39,7 +39,8 @@ use model::SqlDialect;
 use super::EngineSettings;
 use super::planner::Planner;
 use crate::plan::{
-    ConstantFloatKeys, EqualityKeys, FilterPushdown, MarkJoins, Simplify, without_dependencies,
+    ConstantFloatKeys, DistinctToGroups, EqualityKeys, FilterPushdown, MarkJoins, Simplify,
+    without_dependencies,
 };
 
 /// The states for the plans of one SQL mode.
@@ -137,7 +138,8 @@ fn standard_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
     // It drops a key that is a function of other keys, although `f::text` tells 0 from -0 and `f` does not.
     rules.retain(|rule| rule.name() != "eliminate_group_by_constant");
-    let guarded: [Arc<dyn OptimizerRule + Send + Sync>; 3] = [
+    let guarded: [Arc<dyn OptimizerRule + Send + Sync>; 4] = [
+        Arc::new(DistinctToGroups::default()),
         Arc::new(Simplify::default()),
         Arc::new(EqualityKeys::default()),
         Arc::new(FilterPushdown::default()),

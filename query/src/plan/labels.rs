@@ -29,12 +29,14 @@ pub(super) fn is_label(plan: &LogicalPlan, index: usize) -> bool {
     }
 }
 
-fn has_label(plan: &LogicalPlan, column: &Column) -> bool {
+/// As [`is_label`], for a column given by its name.
+pub(super) fn has_label(plan: &LogicalPlan, column: &Column) -> bool {
     plan.schema().maybe_index_of_column(column).is_some_and(|index| is_label(plan, index))
 }
 
 fn scanned_column(scan: &TableScan, index: usize) -> Option<ScanColumn> {
-    let provider = source_as_provider(&scan.source).ok().filter(|_| scan.projection.is_none())?;
+    let index = scan.projection.as_ref().map_or(Some(index), |projection| projection.get(index).copied())?;
+    let provider = source_as_provider(&scan.source).ok()?;
     provider.downcast_ref::<VnodeTable>()?.columns.get(index).copied()
 }
 

@@ -50,7 +50,7 @@ pub(crate) use simplify::Simplify;
 pub use sql::ast::relations_named;
 pub use standard::SoleChild;
 pub(crate) use standard::{
-    EqualityKeys, MarkJoins, Parameterized, RowQuery, finish_standard, name_alert_inputs,
+    DistinctToGroups, EqualityKeys, MarkJoins, Parameterized, RowQuery, finish_standard, name_alert_inputs,
     parameterize_standard, plan_row_query, standard_error,
 };
 pub use view::check_view_columns;

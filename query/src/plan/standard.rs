@@ -20,6 +20,7 @@ mod comparisons;
 mod correlation;
 mod counters;
 mod dependent_join;
+mod distinct_labels;
 mod epoch_range;
 mod errors;
 mod float_windows;
@@ -75,6 +76,7 @@ use model::{Error, Result};
 use sqlparser::ast::{Query, Statement};
 
 pub(crate) use alert_inputs::name_alert_inputs;
+pub(crate) use distinct_labels::DistinctToGroups;
 pub(crate) use errors::standard_error;
 pub(crate) use join_keys::EqualityKeys;
 pub(crate) use mark_joins::MarkJoins;

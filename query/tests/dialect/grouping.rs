@@ -151,6 +151,21 @@ fn standard_sql_agrees_with_datafusion() {
 }
 
 #[test]
+fn distinct_tags_are_counted_by_window_without_a_group_for_each() {
+    let store = store().standard();
+    for (key, has_groups) in [("date_trunc('minute', ts)", false), ("g", true)] {
+        let sql =
+            format!("SELECT {key}, count(DISTINCT p), max(i) FROM s WHERE i > 148 GROUP BY 1 ORDER BY 1");
+        assert_eq!(store.explain(&sql).concat().contains("alias1"), has_groups, "{sql}");
+        let by_groups = format!(
+            "SELECT k, count(p), max(i) FROM (SELECT {key} AS k, p, max(i) AS i FROM s WHERE i > 148 GROUP BY 1, 2) \
+            GROUP BY 1 ORDER BY 1"
+        );
+        answer(&store, &sql, json!(rows(&store.query_anew(&by_groups).unwrap())));
+    }
+}
+
+#[test]
 fn statistics_of_pairs_agree_with_datafusion() {
     let calls = "corr(d, i), covar_pop(d, i), covar_samp(i, u), regr_count(d, rare), regr_slope(d, i), \
         regr_intercept(d, i), regr_r2(d, i), regr_avgx(d, i), regr_avgy(d, i), regr_sxx(d, u), regr_syy(d, u), \
