@@ -1,7 +1,7 @@
 //! Finds the rows of a time range among one table's timestamps.
 //!
-//! Each probe of a binary search misses the CPU cache. Timestamps are usually evenly spaced, so the search starts at the
-//! position that the table index predicts, and most often reads nothing else.
+//! Each probe of a binary search misses the CPU cache. So a search starts at the position that the table index predicts,
+//! and moves away from it in growing steps. Among evenly spaced timestamps it reads nothing else.
 
 use std::ops::Range;
 
@@ -14,8 +14,18 @@ const NEAR_ROWS: usize = 4;
 
 /// The rows within `time` among those that begin at the file's row `start` and have the ascending `ticks`.
 pub(super) fn rows_within(time: TimeRange, table: &TableRows, start: u64, ticks: &[i64]) -> Range<u64> {
-    let row = |tick| start + rows_before(ticks, tick, predict(tick, table, start)) as u64;
-    row(time.first)..time.last_inclusive.checked_add(1).map_or(start + ticks.len() as u64, row)
+    let predicted = predict(time.first, table, start);
+    let first =
+        if time.first > table.time.first { rows_before(ticks, time.first, predicted) as u64 } else { 0 };
+    let end = match time.last_inclusive < table.time.last_inclusive {
+        // The end of a short range is near its start, however wrong that prediction was.
+        true => {
+            let tick = time.last_inclusive + 1;
+            rows_before(ticks, tick, (first + predict(tick, table, start)).saturating_sub(predicted))
+        }
+        false => ticks.len(),
+    };
+    start + first..start + end as u64
 }
 
 /// Where [`rows_within`] will first look for `tick`.
@@ -46,22 +56,16 @@ fn predict(tick: i64, table: &TableRows, start: u64) -> u64 {
 
 /// The number of ascending `ticks` before `tick`.
 fn rows_before(ticks: &[i64], tick: i64, predicted: u64) -> usize {
-    // A gap elsewhere in the table spoils the prediction, but not one from the ends of `ticks`.
-    let from_ends = || {
-        let time = TimeRange { first: *ticks.first()?, last_inclusive: *ticks.last()? };
-        search_near(ticks, tick, interpolate(tick, time, ticks.len() as u64))
-    };
-    let found = search_near(ticks, tick, predicted).or_else(from_ends);
-    found.unwrap_or_else(|| ticks.partition_point(|other| *other < tick))
-}
-
-/// As [`rows_before`]; `None` if the answer is not near `position`.
-fn search_near(ticks: &[i64], tick: i64, position: u64) -> Option<usize> {
-    let position = usize::try_from(position).unwrap_or(usize::MAX).min(ticks.len());
-    let Range { start, end } = position.saturating_sub(NEAR_ROWS)..ticks.len().min(position + NEAR_ROWS);
-    // Counting has no branch on the values, so the cache misses of several searches overlap.
-    let found = start + ticks.get(start..end)?.iter().filter(|other| **other < tick).count();
-    ((found > start || start == 0) && (found < end || end == ticks.len())).then_some(found)
+    let position = usize::try_from(predicted).unwrap_or(usize::MAX).min(ticks.len());
+    let (mut start, mut end, mut step) =
+        (position.saturating_sub(NEAR_ROWS), ticks.len().min(position + NEAR_ROWS), 2 * NEAR_ROWS);
+    while start > 0 && ticks.get(start).is_some_and(|other| *other >= tick) {
+        (start, end, step) = (start.saturating_sub(step), start, 2 * step);
+    }
+    while end < ticks.len() && ticks.get(end - 1).is_some_and(|other| *other < tick) {
+        (start, end, step) = (end, ticks.len().min(end + step), 2 * step);
+    }
+    start + ticks.split_at(end).0.split_at(start).1.partition_point(|other| *other < tick)
 }
 
 /// The position of `tick` among `rows` that are evenly spaced over `time`, from 0 to `rows`.
