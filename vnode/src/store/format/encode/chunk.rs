@@ -18,7 +18,7 @@ use super::compression::{Body, Compressor};
 use super::selector::Encoded;
 
 /// Rows per data page, which is the least that a point query decodes per column.
-pub(super) const PAGE_ROWS: usize = 4_096;
+pub(crate) const PAGE_ROWS: usize = 4_096;
 /// A chunk continues without its dictionary once that is larger than this.
 pub(super) const DICTIONARY_BYTES_MAX: usize = 1 << 20;
 

@@ -17,5 +17,6 @@ mod selector;
 mod tests;
 mod text;
 
+pub(crate) use chunk::PAGE_ROWS;
 pub use compression::CompressionLevels;
 pub(crate) use row_group::{Layout, RowGroupEncoder};

@@ -11,6 +11,7 @@ use query::source::{ScanColumn, TimeRange};
 
 use super::keys::Rank;
 use crate::store::file::{BLOCK_ROWS, OpenFile, RowRange};
+use crate::store::format::encode::PAGE_ROWS;
 use crate::store::format::page_statistics::Key;
 use crate::store::rows::Selection;
 use crate::store::scan::admission::joined;
@@ -62,7 +63,8 @@ impl SortKey {
         // A few rows are read faster at once than in rounds.
         let is_small = ranges.iter().map(RowRange::len).sum::<u64>() <= BLOCK_ROWS;
         let per_piece = if is_small { usize::MAX } else { ranges.len().div_ceil(PIECES_MAX) };
-        let mut ranking = Ranking { order, ranked: Vec::new(), per_piece, room: 0 };
+        let mut ranking =
+            Ranking { order, ranked: Vec::new(), per_piece, room: 0, joins_page: *self == Self::Time };
         match self {
             Self::Time => ranking.by_time(file, ranges, source.time),
             Self::Column(column, data_type) => {
@@ -87,11 +89,15 @@ struct Ranking {
     per_piece: usize,
     /// How many more fit into the last piece.
     room: usize,
+    /// Whether the tables that begin in one page form a piece. Otherwise each round may decode the page again.
+    joins_page: bool,
 }
 
 impl Ranking {
     fn push(&mut self, rank: Rank, rows: Range<u64>) {
-        match self.ranked.last_mut().filter(|_| self.room > 0) {
+        let page = |rows: &Range<u64>| rows.start / PAGE_ROWS as u64;
+        let joins = |last: &Range<u64>| self.room > 0 || (self.joins_page && page(last) == page(&rows));
+        match self.ranked.last_mut().filter(|(_, last)| joins(last)) {
             Some((best, all)) => {
                 all.end = rows.end;
                 if rank > *best {
