@@ -1,15 +1,49 @@
-//! Linker flags for the binary, which a Cargo profile cannot set.
+//! Lists the pages of the manual that the binary contains, and sets linker flags, which a Cargo profile cannot.
 
-use std::env;
-use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs, io};
+
+/// What `docs/` has for contributors. `packaging/build` leaves out the same.
+const INTERNALS: [&str; 4] = ["internals", "decisions", "ARCHITECTURE.md", "testing.md"];
 
 /// Merge identical functions, and store relocations compactly. Together they save a fourteenth of the binary.
 const SIZE_FLAGS: [&str; 2] = ["-Wl,--icf=all", "-Wl,-z,pack-relative-relocs"];
 
-fn main() {
+fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rerun-if-changed=docs");
+    let mut pages = vec![page("changelog", "CHANGELOG.md")];
+    list_pages(Path::new("docs"), &mut pages)?;
+    pages.sort();
+    let out_dir = PathBuf::from(env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?);
+    fs::write(out_dir.join("manual.rs"), format!("[{}]", pages.join(",\n")))?;
+    set_linker_flags();
+    Ok(())
+}
+
+/// An item of `PAGES` in `src/cli/manual.rs`.
+fn page(name: &str, path: &str) -> String {
+    format!("({name:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/\", {path:?})))")
+}
+
+fn list_pages(dir: &Path, pages: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if INTERNALS.iter().any(|name| path.ends_with(name)) {
+            continue;
+        }
+        let text = path.to_string_lossy();
+        if path.is_dir() {
+            list_pages(&path, pages)?;
+        } else if let Some(name) = text.strip_prefix("docs/").and_then(|rest| rest.strip_suffix(".md")) {
+            pages.push(page(name, &text));
+        }
+    }
+    Ok(())
+}
+
+fn set_linker_flags() {
     let variable = |name| env::var(name).unwrap_or_default();
     if !variable("TARGET").ends_with("-linux-gnu") {
         return;

@@ -4,6 +4,7 @@
 
 mod generate;
 mod logging;
+mod manual;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -27,7 +28,7 @@ use crate::server::{ServeArgs, descriptors, serve};
 #[command(subcommand_required = true, arg_required_else_help = true)]
 #[command(
     after_help = "To get started, run `tidemark demo` for a short tour, or start a server with `tidemark serve`\n\
-                  and connect with `tidemark sql`. See docs/getting-started.md.\n\n\
+                  and connect with `tidemark sql`. See `tidemark manual getting-started`.\n\n\
                   Exit status: 0 success, 1 failure, 2 usage error."
 )]
 struct Cli {
@@ -105,6 +106,9 @@ enum Command {
     /// Verify the checksums of the WAL and data files in a data directory
     #[command(disable_help_flag = true)]
     Verify(VerifyArgs),
+    /// Print a page of the manual
+    #[command(disable_help_flag = true)]
+    Manual(manual::ManualArgs),
     /// Print a completion script for a shell
     #[command(disable_help_flag = true)]
     Completions(generate::CompletionsArgs),
@@ -200,6 +204,7 @@ fn run(command: Command) -> model::Result<ExitCode> {
         Command::Bench(args) => block_on(tool_bench::bench(args)),
         Command::Wal(args) => tool_offline::wal(&args),
         Command::Verify(args) => tool_offline::verify(&args),
+        Command::Manual(args) => manual::print(&args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => {
             generate::print_completions(&args, Cli::command()).map(|()| ExitCode::SUCCESS)
         }
@@ -276,6 +281,7 @@ mod tests {
             "wal dump",
             "wal repair",
             "verify",
+            "manual",
             "completions",
             "man",
         ] {
@@ -321,6 +327,7 @@ mod tests {
             "wal dump p",
             "wal repair p",
             "verify p",
+            "manual",
         ] {
             parse(&format!("tidemark {line}")).unwrap_or_else(|e| panic!("{line}: {e}"));
         }
@@ -357,6 +364,7 @@ mod tests {
             "demo --keep --http off",
             "completions",
             "completions cmd",
+            "manual nonsense",
             "man",
             "wal",
             "nonsense",

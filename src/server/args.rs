@@ -13,7 +13,7 @@ const AFTER_HELP: &str = "Prints `ready grpc=ADDR http=ADDR` on stdout when it a
     SIGHUP reloads the files of certificates, keys and cluster secrets.\n\n\
     Flags override environment variables, which override the configuration file. Each flag that\n\
     is a setting has a variable, such as TIDEMARK_DATA_DIR for --data-dir. TIDEMARK_LOG sets the log filter.\n\
-    The output of --print-config is a valid configuration file. See docs/configuration.md.\n\n\
+    The output of --print-config is a valid configuration file. See `tidemark manual configuration`.\n\n\
     Example:\n\
     tidemark serve --config /etc/tidemark/tidemark.toml";
 

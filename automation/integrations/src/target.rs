@@ -179,7 +179,7 @@ fn levels_of(filter: &str) -> usize {
 
 fn invalid(path: &str, problem: &str) -> Error {
     Error::with(Code::IntegrationConfig, format_args!("{path}: {problem}"))
-        .hint("docs/sources.md describes the target")
+        .hint("`tidemark manual sources` describes the target")
 }
 
 #[cfg(test)]

@@ -90,11 +90,11 @@ macro_rules! codes {
 codes! {
     // connection and service
     Unreachable = 0x000B, Unavailable, true, "Unable to establish connection", "check the address and that the server is running";
-    NotSupported = 0x0100, Unsupported, false, "Operation not supported", "see docs/sql.md for the supported SQL";
+    NotSupported = 0x0100, Unsupported, false, "Operation not supported", "see `tidemark manual sql/unsupported` for what is missing";
     OutOfMemory = 0x0102, Unavailable, true, "Out of Memory", "narrow the query, or raise query_memory_bytes in the configuration";
     OutOfRange = 0x0112, Invalid, false, "Out of range", "";
     InvalidParameters = 0x0118, Invalid, false, "Invalid parameters", "";
-    InvalidJson = 0x011B, Invalid, false, "Invalid JSON format", "docs/line-protocol.md describes OpenTSDB points";
+    InvalidJson = 0x011B, Invalid, false, "Invalid JSON format", "`tidemark manual line-protocol` describes OpenTSDB points";
     InvalidTimestamp = 0x0127, Invalid, false, "Invalid timestamp format",
         "use 'YYYY-MM-DD HH:MM:SS.fff' or an epoch time in the database's precision";
     NoDiskSpace = 0x012B, Unavailable, true, "No disk space", "free space on the data directory's file system, then try again";
@@ -116,9 +116,9 @@ codes! {
     InvalidCompression = 0x0233, Invalid, false, "Invalid compress", "";
     // users
     NoPrivilege = 0x0303, Denied, false, "Insufficient privilege for operation", "ask root to grant the privilege";
-    InvalidGrant = 0x6F90, Invalid, false, "invalid grant", "docs/security.md describes grants on tables";
+    InvalidGrant = 0x6F90, Invalid, false, "invalid grant", "`tidemark manual security` describes grants on tables";
     GrantConflict = 0x6F91, State, false, "a grant on tables cannot be combined with a privilege on their database", "revoke one of them first";
-    GrantLimit = 0x6F92, Limit, false, "limit of grants on tables reached", "docs/security.md lists the limits";
+    GrantLimit = 0x6F92, Limit, false, "limit of grants on tables reached", "`tidemark manual security` lists the limits";
     UserDisabled = 0x0315, Denied, false, "User is disabled", "ask root for ALTER USER .. ENABLE 1";
     VgroupNotExist = 0x0332, NotFound, false, "Vgroup does not exist", "";
     UserExists = 0x0350, Exists, false, "User already exists", "";
@@ -136,7 +136,7 @@ codes! {
     ColumnExists = 0x036B, Exists, false, "Column already exists", "";
     ColumnNotExist = 0x036C, NotFound, false, "Column does not exist", "DESCRIBE lists them";
     FunctionNotExist = 0x0374, NotFound, false, "Func not exists",
-        "docs/sql/functions.md, aggregates.md and time-series-functions.md list the functions";
+        "`tidemark manual sql/functions` and `tidemark manual sql/aggregates` list the functions";
     DatabaseExists = 0x0381, Exists, false, "Database already exists", "use IF NOT EXISTS or another name";
     InvalidDatabaseOptions = 0x0382, Invalid, false, "Invalid database options", "";
     DatabaseDropping = 0x0386, Busy, true, "Database in dropping status", "another session is dropping it; wait for that to finish";
@@ -154,7 +154,7 @@ codes! {
     ViewNotExist = 0x04A1, NotFound, false, "View does not exist", "SHOW VIEWS lists them";
     InvalidView = 0x266C, Invalid, false, "Invalid view query", "";
     ViewNameConflict = 0x266E, Exists, false, "View name conflicts with a table", "a view and a table cannot share a name: choose another";
-    ViewLimit = 0x6F40, Limit, false, "view limit reached", "docs/sql/views.md lists the limits";
+    ViewLimit = 0x6F40, Limit, false, "view limit reached", "`tidemark manual sql/views` lists the limits";
     NotATable = 0x6F41, Invalid, false, "a view cannot be used as a table here",
         "use the table that the view reads; change a view with CREATE OR REPLACE VIEW or DROP VIEW";
     // backups
@@ -184,11 +184,11 @@ codes! {
     // streams
     StreamExists = 0x03F0, Exists, false, "Stream already exists", "use IF NOT EXISTS or another name";
     StreamNotExist = 0x03F1, NotFound, false, "Stream not exist", "SHOW STREAMS lists them";
-    StreamOptionInvalid = 0x03F2, Invalid, false, "Invalid stream option", "docs/streams.md describes the options";
+    StreamOptionInvalid = 0x03F2, Invalid, false, "Invalid stream option", "`tidemark manual create-stream` describes the options";
     StreamMustDrop = 0x03F3, Busy, false, "Stream must be dropped first", "DROP STREAM first";
     TooManyStreams = 0x03F6, Limit, false, "Too many streams", "drop a stream first";
-    StreamTargetInvalid = 0x03F7, Invalid, false, "Invalid stream target", "docs/streams.md describes the target table";
-    InvalidStreamQuery = 0x6F52, Invalid, false, "Invalid stream query", "docs/streams.md describes what a stream can compute";
+    StreamTargetInvalid = 0x03F7, Invalid, false, "Invalid stream target", "`tidemark manual create-stream` describes the target table";
+    InvalidStreamQuery = 0x6F52, Invalid, false, "Invalid stream query", "`tidemark manual create-stream` describes what a stream can compute";
     StreamStopped = 0x6F5E, State, false, "the stream cannot catch up", "SHOW STREAMS shows its status and last error";
     StreamCycle = 0x6F50, Invalid, false, "streams would form a cycle", "write to a table that does not feed the source";
     // shards
@@ -377,7 +377,7 @@ codes! {
     MnodeNotExist = 0x03A1, NotFound, false, "Mnode not there", "SHOW MNODES lists them";
     DnodeOffline = 0x0408, Unavailable, true, "Dnode is offline", "start the node; SHOW DNODES shows which are offline";
     OutcomeUnknown = 0x0903, Unavailable, true, "the leader was lost before it answered",
-        "the request may have been applied; docs/errors.md lists what is safe to retry";
+        "the request may have been applied; `tidemark manual errors` lists what is safe to retry";
     NotLeader = 0x090C, Unavailable, true, "no leader is available",
         "try again; a majority of the replicas must be running and connected, and have disk space (SHOW DNODES)";
     RedistributeDnodes = 0x2656, Invalid, false, "The REDISTRIBUTE VGROUP statement only support 1 to 3 dnodes", "";
@@ -387,14 +387,14 @@ codes! {
         "SHOW STREAMS shows its status";
     VgroupSplit = 0x6F31, Unavailable, true, "the vgroup has been split", "try again";
     InvalidPlacement = 0x6F32, Invalid, false, "invalid placement", "SHOW VGROUPS and SHOW DNODES show the current placement";
-    ClockUncertain = 0x6F33, State, false, "a clock is or was wrong", "SHOW CLOCKS shows the clock of each node; see docs/clocks.md";
+    ClockUncertain = 0x6F33, State, false, "a clock is or was wrong", "SHOW CLOCKS shows the clock of each node; see `tidemark manual clocks`";
     ExpiryPaused = 0x6F34, State, false, "deletion by age is paused because the clock is in doubt",
         "see SHOW CLOCKS; correct the clock, or run CONFIRM CLOCK if it is right";
     UpgradeNotFinalized = 0x6F35, State, false, "finalize the upgrade first",
-        "upgrade every node, then run FINALIZE UPGRADE; see docs/upgrading.md";
+        "upgrade every node, then run FINALIZE UPGRADE; see `tidemark manual upgrading`";
     // integrations
     NoExecutor = 0x7101, Unavailable, true, "no executor answered", "start one with tidemark serve --roles executor";
-    IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "docs/integrations.md and docs/sinks list the keys";
+    IntegrationConfig = 0x7102, Invalid, false, "invalid integration configuration", "`tidemark manual integrations` links to each sink's keys";
     ConnectionCheck = 0x7103, Unavailable, false, "connection check failed", "check the address and the credentials";
     IntegrationExists = 0x7104, Exists, false, "integration already exists", "choose another name, or use ALTER INTEGRATION";
     IntegrationNotExist = 0x7105, NotFound, false, "integration does not exist", "SHOW INTEGRATIONS lists them";
@@ -406,10 +406,10 @@ codes! {
     BacklogLost = 0x710B, State, false, "WAL retention has deleted undelivered rows", "raise WAL_UNREAD_PERIOD of the database";
     DeliveryFailed = 0x710C, Unavailable, true, "the sink did not accept the message", "check the sink";
     DeadLettersDropped = 0x711F, State, false, "the oldest dead letters were deleted to keep the size limit", "retry dead letters sooner, or raise executor.integrations.dead_letters_max_bytes";
-    ChainFile = 0x7120, Invalid, false, "malformed rule chain file", "docs/rule-chains.md describes the files";
+    ChainFile = 0x7120, Invalid, false, "malformed rule chain file", "`tidemark manual rule-chains` describes the files";
     NodeUnsupported = 0x7121, Invalid, false, "rule node type is not supported", "remove or replace it, or import it as a stub with --unsupported stub";
-    NodeConfig = 0x7122, Invalid, false, "invalid rule node configuration", "docs/rule-nodes.md lists the keys";
-    ScriptSyntax = 0x7123, Invalid, false, "script does not compile", "docs/rule-scripts.md describes the languages";
+    NodeConfig = 0x7122, Invalid, false, "invalid rule node configuration", "`tidemark manual rule-nodes` lists the keys";
+    ScriptSyntax = 0x7123, Invalid, false, "script does not compile", "`tidemark manual rule-scripts` describes the languages";
     ScriptFailed = 0x7124, Invalid, false, "script failed", "try it with tidemark chain test-script";
     ChainLoop = 0x7125, Invalid, false, "rule chains call each other in a loop",
         "remove one of the nodes that call another chain";
@@ -417,27 +417,27 @@ codes! {
     RuleNotExist = 0x7127, NotFound, false, "queue or rule chain does not exist", "SHOW QUEUES and SHOW RULE CHAINS list them";
     RuleExists = 0x7128, Exists, false, "queue or rule chain already exists or is in use", "SHOW QUEUES and SHOW RULE CHAINS list them";
     ManagedGroup = 0x7129, Denied, false, "the consumer group belongs to an integration or a queue", "use another group";
-    QueueConfig = 0x712A, Invalid, false, "invalid queue configuration", "docs/queues.md lists the properties";
+    QueueConfig = 0x712A, Invalid, false, "invalid queue configuration", "`tidemark manual queues` lists the properties";
     NodeFailed = 0x712B, Invalid, false, "rule node cannot process the message", "connect its Failure relation, or filter such messages out before it";
-    RuleLimit = 0x712C, Limit, false, "rule engine limit reached", "docs/rule-chains.md lists the limits";
+    RuleLimit = 0x712C, Limit, false, "rule engine limit reached", "`tidemark manual rule-chains` lists the limits";
     PackTimeout = 0x712D, Unavailable, true, "message was not processed in time", "check the node, or raise the queue's packProcessingTimeout";
     AlarmNotExist = 0x712E, NotFound, false, "alarm does not exist", "SHOW ALARMS lists them";
     DeviceUnreachable = 0x712F, Unavailable, false, "the device did not answer the RPC", "check that it is connected and subscribed to v1/devices/me/rpc/request/+";
     MqttDenied = 0x7140, Denied, false, "MQTT client is not authorized", "check its token, or run GRANT MQTT";
-    MqttTopic = 0x7141, Invalid, false, "invalid MQTT topic or filter", "docs/mqtt.md has the rules";
-    MqttPayload = 0x7142, Invalid, false, "malformed MQTT payload", "docs/mqtt-tables.md lists the payload formats";
-    MqttTooLarge = 0x7143, Limit, false, "MQTT message is too large", "docs/mqtt.md and docs/mqtt-tables.md list the limits";
+    MqttTopic = 0x7141, Invalid, false, "invalid MQTT topic or filter", "`tidemark manual mqtt` has the rules";
+    MqttPayload = 0x7142, Invalid, false, "malformed MQTT payload", "`tidemark manual mqtt-storing` lists the payload formats";
+    MqttTooLarge = 0x7143, Limit, false, "MQTT message is too large", "`tidemark manual mqtt` lists the limits";
     MqttExists = 0x7144, Exists, false, "MQTT device, token or mapping already exists", "choose another, or drop it first";
     MqttNotExist = 0x7145, NotFound, false, "MQTT device or mapping does not exist", "SHOW MQTT DEVICES and SHOW MQTT MAPPINGS list them";
-    MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "docs/mqtt.md has the syntax";
-    MqttLimit = 0x7147, Limit, false, "MQTT limit reached", "docs/mqtt.md lists the limits";
+    MqttDefinition = 0x7146, Invalid, false, "invalid MQTT device or mapping", "`tidemark manual mqtt` and `tidemark manual mqtt-storing` have the syntax";
+    MqttLimit = 0x7147, Limit, false, "MQTT limit reached", "`tidemark manual mqtt` lists the limits";
     MqttTakenOver = 0x7148, State, false, "another connection has taken over the MQTT session", "give each client its own client id";
     KafkaMappingExists = 0x7160, Exists, false, "Kafka mapping already exists", "choose another name, or drop it first";
     KafkaMappingNotExist = 0x7161, NotFound, false, "Kafka mapping does not exist", "SHOW KAFKA MAPPINGS lists them";
-    KafkaMappingInvalid = 0x7162, Invalid, false, "invalid Kafka mapping", "docs/kafka.md has the syntax";
+    KafkaMappingInvalid = 0x7162, Invalid, false, "invalid Kafka mapping", "`tidemark manual kafka` has the syntax";
     DocumentExists = 0x7170, Exists, false, "dashboard or saved query already exists", "choose another name";
     DocumentNotExist = 0x7171, NotFound, false, "dashboard or saved query does not exist", "it may have been renamed or deleted";
-    DocumentInvalid = 0x7172, Invalid, false, "invalid dashboard or saved query", "docs/dashboards.md lists the limits";
+    DocumentInvalid = 0x7172, Invalid, false, "invalid dashboard or saved query", "`tidemark manual dashboards` lists the limits";
     DocumentChanged = 0x7173, State, false, "dashboard or saved query has changed since it was read",
         "nothing was stored: open it again and repeat the change";
     ContinuousQueryExists = 0x7190, Exists, false, "continuous query already exists",

@@ -1,4 +1,4 @@
-//! `/metrics` in the Prometheus text format. docs/operations.md describes each metric.
+//! `/metrics` in the Prometheus text format. docs/monitoring.md describes each metric.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};

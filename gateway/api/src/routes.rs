@@ -91,7 +91,7 @@ async fn no_route(uri: Uri) -> Response {
         "/api/v1/query" | "/api/v1/query_range" => {
             "PromQL is not supported: send it to a Prometheus that has this server as its remote_read"
         }
-        _ => "see docs/http.md for the routes",
+        _ => "see `tidemark manual http` for the routes",
     };
     let error = Error::with(Code::BadRequest, format!("no route for path={}", uri.path())).hint(hint);
     gateway_http::refusal(StatusCode::NOT_FOUND, &error)

@@ -124,7 +124,7 @@ pub(super) fn decode_command(bytes: &[u8]) -> Result<Command> {
 }
 
 pub(super) fn unsupported(command: &Command) -> Error {
-    Error::not_supported(command.type_url()).hint("docs/flight-sql.md lists the supported commands")
+    Error::not_supported(command.type_url()).hint("`tidemark manual flight-sql` lists the supported commands")
 }
 
 pub(super) fn malformed(detail: impl Display) -> Error {

@@ -78,7 +78,7 @@ fn hints_name_what_works_instead() {
         ("SELECT _wstart FROM a INTERVAL(1m)", "add an aggregate"),
         ("SELECT g, PERCENTILE(i, 95) FROM m GROUP BY g", "APERCENTILE"),
         ("SELECT date_trunc('hour', ts) FROM a", "SET sql_dialect = 'standard'"),
-        ("SELECT nosuch(ts) FROM a", "docs/sql/functions.md"),
+        ("SELECT nosuch(ts) FROM a", "`tidemark manual sql/functions`"),
         (
             "SELECT SUM(i) FROM a WHERE ts >= 0 AND ts < 20000000 INTERVAL(1a) FILL(NULL)",
             "windows=20000000 windows_max=10000000",

@@ -71,7 +71,7 @@ pub(super) fn from_environment(lookup: &impl Fn(&str) -> Option<String>) -> Resu
         insert(&mut table, &key, value);
         settings(table.clone()).map_err(|cause| {
             Error::with(Code::InvalidConfig, format!("{name} cause={cause}"))
-                .hint("docs/configuration.md lists the values")
+                .hint("`tidemark manual configuration` lists the values")
         })?;
     }
     Ok(table)

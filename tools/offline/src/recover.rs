@@ -15,7 +15,7 @@ use tool_common::print::print_line;
 #[derive(Debug, Args)]
 #[command(
     after_help = "Use it only if the lost nodes cannot come back: acknowledged changes may be missing.\n\
-                  Stop all nodes first. Their directories are left unchanged. See docs/disaster-recovery.md."
+                  Stop all nodes first. Their directories are left unchanged. See `tidemark manual disaster-recovery`."
 )]
 pub struct RecoverArgs {
     /// Data directories of all surviving nodes

@@ -12,7 +12,7 @@ use wal::Disk;
 /// A repaired replica would still vote, without records that it has acknowledged. A majority could then lose them.
 pub(super) fn refusal(disk: &Arc<dyn Disk>, wal: &Path) -> Result<Option<&'static str>> {
     const REPLICATED: &str = "is replicated and is left unchanged: start the node, and it rebuilds this replica from \
-                              the others (see docs/cluster.md)";
+                              the others (see `tidemark manual recovery`)";
     const UNKNOWN: &str = "may be replicated and is left unchanged: the node's metadata is unreadable; start the \
                            node so that it restores the metadata, then repeat the repair if the vgroup stays offline";
     let wal = wal.canonicalize().unwrap_or_else(|_| wal.to_owned());

@@ -21,7 +21,7 @@ use crate::replicas::{self, vgroup_of};
                   verify and dump are safe while the server is running; repair requires it to be stopped.\n\
                   repair does not change a WAL that has replicas on other nodes, because the node rebuilds\n\
                   that WAL from the replicas.\n\
-                  See docs/recovery.md.\n\n\
+                  See `tidemark manual recovery`.\n\n\
                   Exit status: 0 intact or repaired, 1 damage found.")]
 pub struct WalArgs {
     /// What to do

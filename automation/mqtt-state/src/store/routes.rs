@@ -62,14 +62,14 @@ impl Target<'_> {
         let (text, hint) = match self {
             Self::Unsupported(feature) => (
                 format!("this part of ThingsBoard's API is not supported: {feature}"),
-                "docs/mqtt-thingsboard.md lists what is",
+                "`tidemark manual mqtt-thingsboard` lists what is",
             ),
             Self::RpcRequest(..) if !settings.ingests_into_queue => {
                 ("no rule chain gets the RPC requests of devices".to_owned(), "set ingest = \"queue\"")
             }
             Self::Private if !settings.store_unmatched => (
                 "nothing reads this topic, and store_unmatched is false".to_owned(),
-                "use a topic in docs/mqtt-thingsboard.md",
+                "use a topic in `tidemark manual mqtt-thingsboard`",
             ),
             _ => return None,
         };

@@ -40,7 +40,7 @@
   const ZONE_NAMES = { __proto__: null, shortOffset: ' O', longOffset: ' OOOO' };
 
   const refuse = (what) => {
-    throw new RangeError(`${what} is not supported; see docs/rule-scripts.md`);
+    throw new RangeError(`${what} is not supported; see \`tidemark manual rule-scripts\``);
   };
   const hasAny = (options, names) => names.some((name) => options[name] !== undefined);
 

@@ -10,7 +10,7 @@ use query::ast::{MqttStatement, Statement};
 
 use super::Fixture;
 
-const MANUAL: &str = include_str!("../../../../docs/mqtt-mappings.md");
+const MANUAL: &str = include_str!("../../../../docs/mqtt-storing.md");
 
 async fn publish(f: &Fixture, topic: &str, payload: &str) {
     let message = Message {

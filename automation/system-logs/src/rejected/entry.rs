@@ -14,7 +14,7 @@ use super::fair_queue::Groups;
 
 const TEXTS: usize = REJECTED_TEXT_COLUMNS.len();
 /// For an error that has no hint.
-const GENERAL_REMEDY: &str = "correct it at the sender; docs/ingest.md has the rules";
+const GENERAL_REMEDY: &str = "correct it at the sender; `tidemark manual ingest` has the rules";
 /// Ends a text that was cut.
 const ELLIPSIS: char = '…';
 /// The `db_id` of a value whose database did not exist.

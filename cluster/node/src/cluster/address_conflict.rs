@@ -101,7 +101,7 @@ fn conflict_error(content: &str, file: &Path) -> Error {
     Error::text(Code::ClusterMismatch, text).hint(format!(
         "to rejoin, move the data directory away (it holds what clients wrote here) and start with --join {peer}; \
          to get those writes back, serve the moved directory at another address without a secret, and copy its \
-         databases with tidemark replicate (docs/cluster.md, \"Replacing a node\"); \
+         databases with tidemark replicate (see `tidemark manual cluster-changes`); \
          to keep this cluster, give it another secret and delete {}",
         file.display()
     ))

@@ -12,7 +12,7 @@ pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// The error for a malformed message, or for a malformed part of one.
 pub fn bad_payload(detail: impl Display) -> Error {
-    Error::with(Code::MqttPayload, detail).hint("docs/mqtt-tables.md lists the payload formats and types")
+    Error::with(Code::MqttPayload, detail).hint("`tidemark manual mqtt-storing` lists the payload formats and types")
 }
 
 /// Fails if `count` is above `max`.
@@ -21,5 +21,5 @@ pub fn check_size(what: impl Display, count: usize, max: usize) -> Result<()> {
         return Ok(());
     }
     Err(Error::with(Code::MqttTooLarge, format_args!("{what}={count} limit={max}"))
-        .hint("send less in one message; docs/mqtt-tables.md lists the limits"))
+        .hint("send less in one message; `tidemark manual mqtt-storing` lists the limits"))
 }

@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     pub metrics: Metrics,
 }
 
-/// The series of a port. docs/operations.md describes them.
+/// The series of a port. docs/monitoring.md describes them.
 pub(crate) struct Metrics {
     pub connections: Gauge,
     pub refused: Counter,

@@ -100,7 +100,7 @@ pub(super) fn too_large(message: String) -> PgError {
 
 pub(super) fn unsupported(what: &str) -> PgError {
     PgError::new("0A000", format!("{what} is not supported in a catalog query"))
-        .hint("docs/postgres.md says what catalog queries can use")
+        .hint("`tidemark manual postgres` says what catalog queries can use")
 }
 
 impl Ord for Datum {

@@ -22,7 +22,7 @@ pub(crate) struct Shared {
     backends: Mutex<Backends>,
 }
 
-/// The series of a port. docs/operations.md describes them.
+/// The series of a port. docs/monitoring.md describes them.
 pub(crate) struct Metrics {
     pub refused: Counter,
     pub statements: Counter,

@@ -294,5 +294,5 @@ fn read_value(tokens: &mut Tokens<'_>) -> PgResult<String> {
 
 fn invalid(name: &str, expected: &str) -> PgError {
     PgError::new("22023", format!("COPY {name} must be {expected}"))
-        .hint("docs/postgres.md lists the options of COPY")
+        .hint("`tidemark manual postgres` lists the options of COPY")
 }

@@ -20,7 +20,7 @@ use super::series;
 pub(super) const DIALECT: &str =
     "this belongs to the TDengine dialect: run SET sql_dialect = 'tdengine' first";
 pub(super) const REPHRASE: &str =
-    "write the query in another way; docs/sql/standard.md lists what is supported";
+    "write the query in another way; `tidemark manual sql/standard` lists what is supported";
 const CAST: &str = "convert a value with CAST(value AS type)";
 
 const PSEUDO_COLUMNS: [&str; 10] = [
@@ -180,9 +180,9 @@ fn unknown_function(text: &str) -> Option<Error> {
             "arrays are not supported; string_agg joins values, and split_part takes text apart".to_owned()
         }
         Some(similar) => {
-            format!("did you mean {similar}? docs/sql/standard-functions.md lists the functions")
+            format!("did you mean {similar}? `tidemark manual sql/standard-functions` lists the functions")
         }
-        None => "docs/sql/standard-functions.md lists the functions".to_owned(),
+        None => "`tidemark manual sql/standard-functions` lists the functions".to_owned(),
     };
     Some(Error::with(Code::FunctionNotExist, name).hint(hint))
 }

@@ -21,7 +21,7 @@ use self::file::FileArgs;
 /// `tidemark chain`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A FILE is a rule chain export of ThingsBoard. `-` is stdin. See docs/rule-chains.md.\n\n\
+    after_help = "A FILE is a rule chain export of ThingsBoard. `-` is stdin. See `tidemark manual rule-chains`.\n\n\
                         Examples:\n\
                         tidemark chain test alarms.json --topic readings\n\
                         tidemark chain import alarms.json --root\n\

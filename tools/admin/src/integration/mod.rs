@@ -22,7 +22,7 @@ const SERVER_MEMBERS: [&str; 7] =
 #[derive(Debug, Args)]
 #[command(
     after_help = "A FILE holds one JSON object or an array of them, in the shape of the REST API. `-` is stdin.\n\
-                  See docs/integrations.md.\n\n\
+                  See `tidemark manual integrations`.\n\n\
                   Examples:\n\
                   tidemark integration create -f webhook.json --check\n\
                   tidemark integration events webhook --type ERROR --limit 10"
@@ -38,7 +38,7 @@ pub struct IntegrationArgs {
 #[derive(Debug, Args)]
 #[command(
     after_help = "A FILE holds one JSON object or an array of them, in the shape of the REST API. `-` is stdin.\n\
-                  See docs/sources.md.\n\n\
+                  See `tidemark manual sources`.\n\n\
                   Examples:\n\
                   tidemark source create -f plant.json --check\n\
                   tidemark source events plant --type ERROR --limit 10"

@@ -9,7 +9,7 @@ use tool_admin::backup::DestinationArgs;
 /// `tidemark restore`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Needs no server. Start one afterwards with `tidemark serve --data-dir DIR`. See docs/backup.md."
+    after_help = "Needs no server. Start one afterwards with `tidemark serve --data-dir DIR`. See `tidemark manual backup`."
 )]
 pub struct RestoreArgs {
     /// Data directory to create; it must be missing or empty

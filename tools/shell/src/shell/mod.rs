@@ -30,7 +30,7 @@ use script::Script;
                   complete. End a statement with `;`, or with `\\G` to print one value per line.\n\n\
                   Rows go to stdout; errors and notes go to stderr. A script stops at its first error with exit\n\
                   status 1. The shell also accepts `subscribe TOPIC -g GROUP;` (see `subscribe -h;`).\n\
-                  See docs/sql.md for the TDengine dialect, and docs/sql/standard.md for standard SQL.\n\n\
+                  See `tidemark manual sql` for the TDengine dialect, and `tidemark manual sql/standard` for standard SQL.\n\n\
                   Examples:\n\
                   tidemark sql -d power -s 'SELECT count(*) FROM meters'\n\
                   tidemark sql -f schema.sql && tidemark sql -s 'SHOW DATABASES' -o json"

@@ -64,7 +64,7 @@ pub enum Commit {
                   Records no longer in the WAL are reported as {..,\"skipped\":{\"from\":6,\"to\":10}}, both ends inclusive.\n\
                   Stored rows that --snapshot delivers have \"snapshot\":true. Their version is the last WAL\n\
                   version that the snapshot includes.\n\
-                  See docs/subscriptions.md.\n\n\
+                  See `tidemark manual subscriptions`.\n\n\
                   Examples:\n\
                   tidemark subscribe alarms -g mail --from earliest --limit 10\n\
                   tidemark subscribe alarms -g debug --commit never -o table\n\

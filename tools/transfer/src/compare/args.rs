@@ -12,7 +12,7 @@ Prints the tables that differ, and then a summary. The exit status is 0 if the d
 differ, and 2 after an error.
 
 TIME is a time such as '2026-01-31 12:00:00', in UTC unless it has an offset, or a duration ago such as 15m.
-It selects rows by their timestamps. Tables and tags are always compared as they are now. See docs/cli.md.
+It selects rows by their timestamps. Tables and tags are always compared as they are now. See `tidemark manual cli`.
 
 Examples:
 tidemark compare --from a:6030 --to b:6030 --topic t --until 5m

@@ -10,7 +10,7 @@ use tool_common::{SqlName, parse_dialect, parse_zone};
 const AFTER_HELP: &str = "\
 Writes rows as a query sees them: updates merged, deletes applied, and with the child table's name and tags.
 A database becomes a directory with one file for each super table and normal table. `tidemark import` reads
-Parquet and CSV back with the same types, keys and tags. See docs/export.md.
+Parquet and CSV back with the same types, keys and tags. See `tidemark manual export`.
 
 Examples:
 tidemark export power.meters --to meters.parquet

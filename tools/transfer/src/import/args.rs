@@ -32,7 +32,7 @@ A URL copies a database from a running InfluxDB 1, with all retention policies, 
 of each field. The same command resumes an interrupted copy. InfluxDB's login is in the URL, or in
 INFLUX_USERNAME and INFLUX_PASSWORD.
 
-Limits: 4 MiB per line and 5121 columns. See docs/import.md.
+Limits: 4 MiB per line and 5121 columns. See `tidemark manual import`.
 
 Examples:
 tidemark import sensor.csv --into plant.sensor --print-plan > sensor.toml

@@ -56,7 +56,7 @@ pub enum Start {
                   Applying a record twice is harmless.\n\n\
                   Replicated writes are marked in the target's WAL and are not replicated further without\n\
                   --include-replicated, so two servers can replicate to each other. If both change the same row or\n\
-                  table, each keeps the change it applied last, and they may diverge. See docs/replication.md.\n\n\
+                  table, each keeps the change it applied last, and they may diverge. See `tidemark manual replication`.\n\n\
                   Example:\n\
                   tidemark replicate --from a:6030 --to b:6030 --topic t --until-end"
 )]

@@ -148,7 +148,7 @@ fn translate(
             }
             _ => Err(fields
                 .invalid(key, "is not a supported property")
-                .hint("docs/sinks/kafka.md and docs/sources/kafka.md list them")),
+                .hint("`tidemark manual sinks/kafka` and `tidemark manual sources/kafka` list them")),
         };
     };
     let value = match (key, value) {

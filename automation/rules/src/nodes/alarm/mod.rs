@@ -206,5 +206,5 @@ fn alarm_in(message: &Message) -> Result<(Value, Arc<Originator>, String)> {
 
 fn not_an_alarm(problem: &str) -> Error {
     Error::with(Code::NodeFailed, format_args!("the data is not an alarm: {problem}"))
-        .hint("docs/alarms.md describes the JSON of an alarm")
+        .hint("`tidemark manual alarms` describes the JSON of an alarm")
 }

@@ -102,7 +102,7 @@ impl Subscribe {
             config.set(key, value).map_err(|error| match error {
                 ConfigError::NotSupported { .. } => error.into(),
                 _ => Error::with(Code::InvalidParameters, error)
-                    .hint("see docs/subscriptions.md for the settings"),
+                    .hint("see `tidemark manual subscriptions` for the settings"),
             })?;
         }
         config.messages_ahead = MESSAGES_AHEAD;

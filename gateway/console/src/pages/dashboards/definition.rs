@@ -200,7 +200,7 @@ impl Panel {
 
 fn not_a_dashboard(cause: impl std::fmt::Display) -> Error {
     Error::text(Code::DocumentInvalid, format!("invalid dashboard: {cause}"))
-        .hint("use the JSON that Export writes; docs/dashboards.md lists its fields")
+        .hint("use the JSON that Export writes; `tidemark manual dashboards` lists its fields")
 }
 
 fn too_large(problem: String) -> Error {

@@ -53,7 +53,7 @@ impl Pattern {
                 let message = error.syntax_error().map_or("it is too large".to_owned(), ToString::to_string);
                 let reason = message.lines().last().unwrap_or_default().trim_start_matches("error: ");
                 Error::with(Code::RegexSyntax, format_args!("{reason}: pattern={pattern:.100}"))
-                    .hint("docs/sql/standard-functions.md describes the patterns")
+                    .hint("`tidemark manual sql/standard-functions` describes the patterns")
             })
         };
         let longest = translated.needs_longest.then(|| build(MatchKind::All));

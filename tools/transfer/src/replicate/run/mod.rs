@@ -339,7 +339,7 @@ impl Replication {
                 Code::ConsumerNotReady,
                 format!("vgroup {} is offline: {}", offline.vgroup, offline.error),
             )
-            .hint("replication needs every vgroup: bring it back online first (see docs/recovery.md)"),
+            .hint("replication needs every vgroup: bring it back online first (see `tidemark manual recovery`)"),
             None => {
                 error.hint("run one replicate process per group: stop the other, or choose another --group")
             }
