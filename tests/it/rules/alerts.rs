@@ -83,7 +83,7 @@ async fn a_condition_raises_clears_and_notifies() {
     );
 
     assert_eq!(rows[3]["text"], "CLEARED: hot on d.t10 (by a user or a chain)");
-    assert_eq!(rows[5]["text"], "CLEARED: hot on d.t10 (the table or the alert was dropped)");
+    assert_eq!(rows[5]["text"], "CLEARED: hot on d.t10 (the alert no longer watches it)");
 
     f.report_since(live_ms, 2, &[(1, "60")]).await;
     f.await_history("one", "t2+").await;

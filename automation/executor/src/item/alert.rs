@@ -143,7 +143,7 @@ impl AlarmRow<'_> {
                     reading.clone(),
                 );
             }
-            (Some(_), Some(_)) => "the table or the alert was dropped",
+            (Some(_), Some(_)) => "the alert no longer watches it",
             (Some(_), None) => "by a user or a chain",
         };
         // No recovery, so the reading stays the one that raised it.

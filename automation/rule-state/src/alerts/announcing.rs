@@ -1,7 +1,7 @@
 //! Finds the unannounced alarms of an alert, and announces or summarizes them. The alarms are the only record of what is
 //! still to be sent, so a crash loses nothing.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use model::alert::{Details, Summary, Unannounced};
 use model::rules::Uuid;
@@ -17,6 +17,9 @@ use crate::state::KEY_OFFSET_NS;
 /// Alarms that were stored earlier get no summary. The alarm that records their summary may have been deleted.
 const SUMMARY_AGE_MAX_MS: i64 = 29 * DAY_MS;
 
+/// Late rows of at most this many tables give a summary for each, which can be routed by its tags.
+const LATE_TABLES_MAX: usize = 100;
+
 /// What an alert's alarms need.
 #[derive(Default)]
 pub(super) struct Survey {
@@ -30,6 +33,8 @@ pub(super) struct Survey {
     recent: Vec<AlertStep>,
     /// The rest of history since the last summary.
     rest: Option<Rest>,
+    /// The alarms of late rows among those, by table.
+    late: BTreeMap<String, Rest>,
 }
 
 struct Rest {
@@ -55,6 +60,7 @@ impl Survey {
         let (is_active, is_unseen) = (alarm.clear_ms.is_none(), alarm.ack_ms.is_none());
         if details.summary.is_some() {
             self.rest = None;
+            self.late.clear();
         }
         if let Some(rest) = &mut self.rest {
             rest.is_overtaken |=
@@ -73,6 +79,11 @@ impl Survey {
             Some(Unannounced::History) => {
                 self.has_stale |= is_active;
                 if details.summary.is_none() && alarm.created_ms() > now_ms - SUMMARY_AGE_MAX_MS {
+                    if details.late && self.late.len() <= LATE_TABLES_MAX {
+                        let table = alarm.originator.name.clone();
+                        let rest = Rest::with(self.late.remove(&table), row.clone(), true);
+                        self.late.insert(table, rest);
+                    }
                     self.rest = Some(Rest::with(self.rest.take(), row, details.late));
                 }
             }
@@ -152,7 +163,7 @@ impl RuleState {
         survey: Survey,
         summarizes: bool,
     ) -> Result<()> {
-        let Survey { silenced, recent, rest, .. } = survey;
+        let Survey { silenced, recent, rest, late, .. } = survey;
         let is_quiet = lacks_write(self, definition);
         let mut rest = rest.filter(|_| summarizes);
         // A single alarm comes first, or its CLEARED would be the last word on a table whose next alarm is active.
@@ -161,8 +172,16 @@ impl RuleState {
         let alarms = Vec::from_iter(single.into_iter().chain(silenced).chain(recent));
         self.apply_alert_steps(alarms, is_quiet).await?;
         // It comes last, because it also counts for the earlier alarms that have just been announced.
-        let summary = rest.map(|rest| rest.into_step(definition)).transpose()?;
-        self.apply_alert_steps(Vec::from_iter(summary), is_quiet).await
+        let late_alarms = late.values().map(|table| table.summary.alarms).sum::<u64>();
+        let mut summaries = match rest {
+            Some(all) if all.summary.alarms == late_alarms && late.len() <= LATE_TABLES_MAX => {
+                Vec::from_iter(late.into_values())
+            }
+            all => Vec::from_iter(all),
+        };
+        summaries.sort_by_key(|rest| rest.last.alarm.created_ms());
+        let steps = summaries.into_iter().map(|rest| rest.into_step(definition)).collect::<Result<_>>()?;
+        self.apply_alert_steps(steps, is_quiet).await
     }
 }
 

@@ -14,7 +14,7 @@ use super::checkpoint::Checkpoint;
 use super::cover::Need;
 use super::evaluator::Evaluator;
 use super::feed::Chunk;
-use super::late::LateRanges;
+use super::late::{EarlierStart, LateRanges};
 use super::machine::LastAlarm;
 use super::outages::Outages;
 use super::output::{Output, Snapshot};
@@ -136,6 +136,10 @@ impl Attempt {
     /// See [`Evaluator::take_late`].
     pub fn take_late(&mut self) -> LateRanges {
         self.evaluator.take_late()
+    }
+
+    pub fn backdate(&mut self, start: &EarlierStart) {
+        self.evaluator.backdate(start);
     }
 
     pub const fn is_paused(&self) -> bool {

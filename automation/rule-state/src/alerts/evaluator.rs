@@ -24,7 +24,7 @@ use query::topic::{AlertCondition, AlertInput, TopicDefinition, TopicTable, Verd
 use text::json::{Encoder, Object, Time};
 
 use super::checkpoint::{Checkpoint, Extension};
-use super::late::{LateRange, LateRanges};
+use super::late::{EarlierStart, LateRange, LateRanges};
 use super::latest::{Latest, Reading, array_of};
 use super::machine::{AHEAD_MAX_NS, LastAlarm, Machine, Row, Rule, Uptime, forget_verdicts};
 use super::rows::Rows;
@@ -212,8 +212,10 @@ impl Evaluator {
         {
             let may_raise = verdict == Some(Verdict::Raise) || values(row) < self.latest.columns().len();
             let newest = self.machine.newest_ticks(&run.table).map_or(ticks, |newest| newest.max(ticks));
-            self.late
-                .add(&run.table, LateRange { first: ticks, last: ticks, newest, may_raise, failures: 0 });
+            self.late.add(
+                &run.table,
+                LateRange { first: ticks, last: ticks, newest, may_raise, failures: 0, is_reported: false },
+            );
         }
         Ok(())
     }
@@ -221,6 +223,16 @@ impl Evaluator {
     /// The late rows since the last call. They must be checked before the next checkpoint.
     pub fn take_late(&mut self) -> LateRanges {
         std::mem::take(&mut self.late)
+    }
+
+    /// See [`Machine::waits_since`].
+    pub fn waits_since(&self, table: &str) -> Option<i64> {
+        self.machine.waits_since(table)
+    }
+
+    /// Late rows have shown that a wait began earlier.
+    pub fn backdate(&mut self, EarlierStart { table, start, reached, raised_by }: &EarlierStart) {
+        self.is_unsaved |= self.machine.backdate(table, *start..=*reached, raised_by.as_deref());
     }
 
     /// Whether [`Self::set_table`] and [`Self::set_tables`] need tags.

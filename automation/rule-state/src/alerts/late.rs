@@ -14,6 +14,18 @@ pub(super) struct LateRange {
     pub may_raise: bool,
     /// How often their stored rows could not be read.
     pub failures: u8,
+    /// Whether the alert has been given its [`EarlierStart`].
+    pub is_reported: bool,
+}
+
+/// The stored rows of a table give a wait or an alarm from the timestamp `start` to its newest reading, at `reached`.
+#[derive(Debug)]
+pub(super) struct EarlierStart {
+    pub table: Arc<str>,
+    pub start: i64,
+    pub reached: i64,
+    /// If it is an alarm, the values that raised it.
+    pub raised_by: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -28,6 +40,7 @@ impl LateRanges {
             newest: known.newest.max(range.newest),
             may_raise: known.may_raise || range.may_raise,
             failures: known.failures.min(range.failures),
+            is_reported: known.is_reported && range.is_reported,
         };
     }
 

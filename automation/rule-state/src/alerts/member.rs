@@ -197,9 +197,12 @@ impl Member {
             return;
         }
         match result {
-            Ok(Done { attempt, output }) => {
+            Ok(Done { attempt, mut output }) => {
                 if attempt.is_some() {
                     (self.attempt, self.serial) = (attempt, serial);
+                }
+                if let Some(attempt) = &mut self.attempt {
+                    output.take_earlier_starts().iter().for_each(|start| attempt.backdate(start));
                 }
                 self.activity_failure = output.activity.as_ref().and_then(ActivitySender::failure);
                 (self.output, self.is_reported) = (Some(output), false);

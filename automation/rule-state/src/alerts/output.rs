@@ -8,7 +8,7 @@ use model::{Clock as _, Result, Version, VgroupId};
 use tokio::time::Instant;
 
 use super::activity_events::ActivitySender;
-use super::late::LateRanges;
+use super::late::{EarlierStart, LateRanges};
 use super::publisher::Publisher;
 use super::task::Task;
 use super::transition::Transition;
@@ -86,6 +86,11 @@ impl Output {
     /// See [`Publisher::push_late`].
     pub fn push_late(&mut self, ranges: LateRanges) {
         self.publisher.push_late(ranges);
+    }
+
+    /// See [`Publisher::take_earlier_starts`].
+    pub fn take_earlier_starts(&mut self) -> Vec<EarlierStart> {
+        self.publisher.take_earlier_starts()
     }
 
     pub fn is_settled(&self) -> bool {

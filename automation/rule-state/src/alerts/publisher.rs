@@ -8,7 +8,7 @@ use model::{Clock as _, Error, Feature, Precision, Result};
 use super::activity_events::ActivitySender;
 use super::backlog::{Backlog, waves};
 use super::definition::Definition;
-use super::late::LateRanges;
+use super::late::{EarlierStart, LateRanges};
 use super::raising::lacks_write;
 use super::recheck::Rechecks;
 use super::settling::Settling;
@@ -88,6 +88,11 @@ impl Publisher {
         if !ranges.0.is_empty() && self.rules.engine.metadata().level().has(Feature::LateAlarms) {
             self.rechecks.add(ranges, now_ms(&self.rules));
         }
+    }
+
+    /// What late rows have shown since the last call. Apply it before the next step.
+    pub fn take_earlier_starts(&mut self) -> Vec<EarlierStart> {
+        std::mem::take(&mut self.rechecks.earlier_starts)
     }
 
     /// Ends the wait for more late rows. A checkpoint does not store them.

@@ -17,8 +17,8 @@ use query::stream::value_at;
 use tokio::time::timeout;
 
 use super::definition::Definition;
-use super::late::{LateRange, LateRanges};
-use super::replay::{Excursion, Replay};
+use super::late::{EarlierStart, LateRange, LateRanges};
+use super::replay::{Excursion, Gap, Replay};
 use super::tables::find_table;
 use super::transition::Transition;
 use crate::alarms::NS_PER_MS;
@@ -41,6 +41,8 @@ pub(super) struct Rechecks {
     /// When those become due.
     next_ms: Option<i64>,
     due: LateRanges,
+    /// For the alert to take.
+    pub earlier_starts: Vec<EarlierStart>,
 }
 
 impl Rechecks {
@@ -68,13 +70,26 @@ impl Rechecks {
     /// alarms must be stored. Rows that cannot be read are tried again later, so that they do not stop the alert.
     pub async fn step(&mut self, rules: &RuleState, definition: &Definition) -> Result<Vec<Transition>> {
         let engine = &*rules.engine;
-        let mut scan = Scan { replay: Replay::new(&definition.source, engine.clock().now_ns())?, work: 0 };
-        let mut found = Vec::new();
+        let mut scan = Scan {
+            replay: Replay::new(&definition.source, engine.clock().now_ns())?,
+            work: 0,
+            reached: i64::MIN,
+            active: None,
+        };
+        let (mut found, mut deferred) = (Vec::new(), Vec::new());
         while scan.work < STEP_ROWS
             && let Some((table, range)) = self.due.0.pop_first()
         {
             let read = timeout(TABLE_TIMEOUT, scan.table(engine, definition, &table, &range)).await;
             match read.unwrap_or_else(|_| Err(Error::text(Code::RuleLimit, "the query took too long"))) {
+                // The excursion goes on. The next step finds that the alert has raised it, or else stores it as cleared.
+                Ok((_, None))
+                    if !range.is_reported
+                        && let Some(open) = scan.open_excursion(&table, &range) =>
+                {
+                    self.earlier_starts.push(open);
+                    deferred.push((table, LateRange { is_reported: true, ..range }));
+                }
                 Ok((excursions, rest)) => {
                     found.extend(excursions);
                     if let Some(first) = rest {
@@ -94,6 +109,7 @@ impl Rechecks {
                 }
             }
         }
+        self.due.extend(deferred);
         missed(rules, definition, found).await
     }
 }
@@ -102,9 +118,27 @@ struct Scan {
     replay: Replay,
     /// See [`STEP_ROWS`].
     work: usize,
+    /// The last timestamp that was read of the last table.
+    reached: i64,
+    /// The raise of the alarm that was active there.
+    active: Option<Transition>,
 }
 
 impl Scan {
+    /// The alarm or the wait that lasts from the late rows of the last table to its newest reading.
+    fn open_excursion(&self, table: &Arc<str>, range: &LateRange) -> Option<EarlierStart> {
+        let (start, raised_by) = match &self.active {
+            Some(raise) => (self.replay.ticks(raise.start_ms?), Some(raise.values.clone())),
+            None => (self.replay.evaluator.waits_since(table)?, None),
+        };
+        (self.reached >= range.newest && start <= range.last).then(|| EarlierStart {
+            table: Arc::clone(table),
+            start,
+            reached: range.newest,
+            raised_by,
+        })
+    }
+
     /// The excursions in `range`, and where to go on if the step has ended within it.
     async fn table(
         &mut self,
@@ -118,7 +152,8 @@ impl Scan {
         let (_, schema) = found.ok_or_else(|| Error::of(Code::TableNotExist))?;
         self.replay.evaluator.set_schema(&schema)?;
         let name = ObjectName::new(Some(&definition.topic.database_name), table);
-        let (mut changes, mut reached, mut rest) = (Vec::<Transition>::new(), i64::MIN, None);
+        let (mut changes, mut gap, mut rest) = (Vec::<Transition>::new(), Gap::after(range.last), None);
+        self.reached = i64::MIN;
         let waiting = self.replay.evaluator.pending();
         for (columns, sql, values) in self.queries(&schema, range) {
             let mut rows = engine.select_as_system(&sql, name.clone(), values).await?;
@@ -136,7 +171,12 @@ impl Scan {
                     time,
                     columns.iter().copied().zip(arrays.iter().cloned()).collect(),
                 )?;
-                reached = reached.max(ticks);
+                self.reached = self.reached.max(ticks);
+                for row in 0..time.len() {
+                    if let Value::Timestamp(ticks) = value_at(time.as_ref(), row)? {
+                        gap.add(ticks);
+                    }
+                }
                 // The rows before the range are read in any case, or the next step would get no further.
                 if ticks >= range.first {
                     self.work += time.len() + new.len() * TRANSITION_ROWS;
@@ -150,7 +190,8 @@ impl Scan {
                 }
             }
         }
-        Ok((self.replay.excursions(range, changes, reached), rest))
+        self.active = changes.iter().rev().take_while(|change| change.start_ms.is_some()).last().cloned();
+        Ok((self.replay.excursions(range, changes, self.reached, gap.is_usual()), rest))
     }
 
     /// The queries for the earlier value of each column, and then for the rows. Each selects the time and the listed columns.

@@ -23,6 +23,36 @@ pub(super) struct Excursion {
     pub clear: Transition,
 }
 
+/// The time from the last late row to the next stored one.
+pub(super) struct Gap {
+    previous: Option<i64>,
+    last: i64,
+    next: Option<i64>,
+}
+
+impl Gap {
+    pub const fn after(last: i64) -> Self {
+        Self { previous: None, last, next: None }
+    }
+
+    /// Takes the timestamp of a stored row.
+    pub fn add(&mut self, ticks: i64) {
+        if ticks < self.last {
+            self.previous = self.previous.max(Some(ticks));
+        } else if ticks > self.last {
+            self.next = Some(self.next.map_or(ticks, |next| next.min(ticks)));
+        }
+    }
+
+    /// Whether it is about as long as the interval before, so that no further row is to come in it.
+    pub fn is_usual(&self) -> bool {
+        self.previous.zip(self.next).is_some_and(|(previous, next)| {
+            let interval = self.last.abs_diff(previous);
+            next.abs_diff(self.last) <= interval.saturating_add(interval / 2)
+        })
+    }
+}
+
 pub(super) struct Replay {
     pub evaluator: Evaluator,
     now_ns: i64,
@@ -63,7 +93,14 @@ impl Replay {
     }
 
     /// The alarms that last into `range`, from all `changes` of its table up to the timestamp `reached`.
-    pub fn excursions(&self, range: &LateRange, changes: Vec<Transition>, reached: i64) -> Vec<Excursion> {
+    /// `is_complete` says that no rows are missing after the late ones.
+    pub fn excursions(
+        &self,
+        range: &LateRange,
+        changes: Vec<Transition>,
+        reached: i64,
+        is_complete: bool,
+    ) -> Vec<Excursion> {
         let precision = self.precision();
         let [first_ms, last_ms, reached_ms] = [range.first, range.last.min(reached), reached]
             .map(|ticks| precision.convert(ticks, Precision::Ms));
@@ -74,8 +111,8 @@ impl Replay {
             while changes.next_if(|next| next.start_ms.is_some()).is_some() {}
             let clear = changes.next();
             let end_ms = clear.as_ref().map_or(reached_ms, |clear| clear.time_ms);
-            // The gap after the late rows may yet be filled, so it does not count toward FOR.
-            let known_ms = last_ms.max(raise.time_ms);
+            // A gap after the late rows that may yet be filled does not count toward FOR.
+            let known_ms = if is_complete { end_ms } else { last_ms }.max(raise.time_ms);
             if start_ms <= last_ms
                 && end_ms >= first_ms
                 && known_ms.saturating_sub(start_ms) >= self.duration_ms()
@@ -83,7 +120,7 @@ impl Replay {
                 let clear = clear.filter(|_| end_ms <= known_ms).unwrap_or_else(|| Transition {
                     start_ms: None,
                     values: String::new(),
-                    ticks: Some(Precision::Ms.convert(known_ms, precision)),
+                    ticks: Some(self.ticks(known_ms)),
                     time_ms: known_ms,
                     ..raise.clone()
                 });
@@ -91,6 +128,10 @@ impl Replay {
             }
         }
         found
+    }
+
+    pub fn ticks(&self, ms: i64) -> i64 {
+        Precision::Ms.convert(ms, self.precision())
     }
 
     const fn precision(&self) -> Precision {

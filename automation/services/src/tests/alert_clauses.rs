@@ -282,3 +282,57 @@ async fn late_rows_are_judged_with_the_earlier_values_of_other_columns_and_in_se
         Vec::from_iter((0..20_000).step_by(10))
     );
 }
+
+#[tokio::test]
+async fn late_rows_give_the_alarms_of_the_same_rows_in_order() {
+    let f = Fixture::new().await;
+    f.sql("CREATE ALERT warm ON s WHEN v > k FOR 15m").await;
+    let _supervisor = AlertSupervisor::start(&f.services.rules);
+    let now_ms = f.engine.clock().now_ns() / 1_000_000;
+    let write = async |table: &str, rows: &[(i64, i64)]| {
+        let rows = rows.iter().map(|(minute, v)| format!("({}, {v})", now_ms + minute * MINUTE_MS));
+        f.sql(&format!("INSERT INTO {table} USING s TAGS (8) VALUES {}", String::from_iter(rows))).await;
+    };
+    write("goes_on", &[(-100, 5), (0, 11)]).await;
+    write("goes_on", &[(-90, 11), (-60, 11), (-30, 11), (-10, 11)]).await;
+    // Neither its late part nor its live part is long enough.
+    write("parts", &[(-60, 5), (-9, 11)]).await;
+    write("parts", &[(-29, 5), (-19, 11), (-14, 11)]).await;
+    for table in ["sparse", "sparse2"] {
+        write(table, &[(-60, 5), (-1, 5)]).await;
+        write(table, &[(-40, 5), (-21, 11)]).await;
+    }
+    let summarized = "SELECT originator FROM _executor.alarms WHERE details LIKE '%\"summary\"%' ORDER BY 1";
+    await_rows(&f, summarized, "sparse sparse2").await;
+    write("parts", &[(0, 5)]).await;
+    let alarms = "SELECT CONCAT(originator, ':', CAST(CAST(start_ts AS BIGINT) AS VARCHAR(20)), '..', \
+                  IFNULL(CAST(CAST(clear_ts AS BIGINT) AS VARCHAR(20)), '')) FROM _executor.alarms ORDER BY originator";
+    let ns = |minute: i64| ((now_ms + minute * MINUTE_MS) * 1_000_000).to_string();
+    let expected = [
+        ("goes_on", -90, None),
+        ("parts", -19, Some(0)),
+        ("sparse", -21, Some(-1)),
+        ("sparse2", -21, Some(-1)),
+    ]
+    .map(|(table, start, end)| format!("{table}:{}..{}", ns(start), end.map(ns).unwrap_or_default()));
+    await_rows(&f, alarms, &expected.join(" ")).await;
+}
+
+#[tokio::test]
+async fn an_alarm_of_late_rows_stays_active_until_its_clear_condition() {
+    let f = Fixture::new().await;
+    f.sql("CREATE ALERT leak ON s WHEN v > 10 FOR 1h CLEAR WHEN v < 5").await;
+    let _supervisor = AlertSupervisor::start(&f.services.rules);
+    for (table, live) in [("high", 12), ("dipped", 7), ("low", 2)] {
+        f.sql(&format!("INSERT INTO {table} USING s TAGS (1) VALUES (NOW, {live})")).await;
+        f.sql(&format!(
+            "INSERT INTO {table} VALUES (NOW - 5h, 12) (NOW - 4h, 12) (NOW - 3h, 12) (NOW - 2h, 7)"
+        ))
+        .await;
+    }
+    let alarms = "SELECT CONCAT(originator, ':', IF(clear_ts IS NULL, 'active', 'cleared')) FROM _executor.alarms \
+                  WHERE start_ts < NOW - 4h ORDER BY originator";
+    await_rows(&f, alarms, "dipped:active high:active low:cleared").await;
+    f.sql("INSERT INTO dipped VALUES (NOW + 1s, 2)").await;
+    await_rows(&f, alarms, "dipped:cleared high:active low:cleared").await;
+}

@@ -205,6 +205,33 @@ impl Machine {
         self.tables.get(name)?.newest_ticks
     }
 
+    /// The timestamp at which a table's wait began.
+    pub fn waits_since(&self, name: &str) -> Option<i64> {
+        if let Phase::Waiting { ticks, .. } = self.tables.get(name)?.phase { Some(ticks) } else { None }
+    }
+
+    /// Moves the start of a wait that began within `held` to the start of that. With `raised_by`, a table whose last reading
+    /// has only kept that alarm gets such a wait too. Returns whether it has changed.
+    pub fn backdate(&mut self, name: &str, held: RangeInclusive<i64>, raised_by: Option<&str>) -> bool {
+        let Some(table) = self.tables.get_mut(name) else { return false };
+        let (start, to_ns) =
+            (*held.start(), |ticks| self.phases.rule.precision.convert(ticks, Precision::Ns));
+        let (since_ns, values) = match (&table.phase, raised_by) {
+            (Phase::Waiting { since_ns, ticks, values }, _) if held.contains(ticks) => {
+                (since_ns.saturating_sub(to_ns(ticks.saturating_sub(start))), raised_by.unwrap_or(values))
+            }
+            (Phase::Normal, Some(values))
+                if table.alarm.is_none() && table.newest_ticks == Some(*held.end()) =>
+            {
+                (to_ns(start), values)
+            }
+            _ => return false,
+        };
+        table.phase = Phase::Waiting { since_ns, ticks: start, values: values.to_owned() };
+        self.phases.schedule(table);
+        true
+    }
+
     /// Forgets a table that is no longer watched from `position` on, and clears its alarm.
     pub fn drop_table(&mut self, name: &str, position: Position, received_ns: i64) {
         let table = entry(&mut self.tables, &mut self.removed, name);
