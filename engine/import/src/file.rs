@@ -128,7 +128,9 @@ impl Import<'_> {
         if let Some(note) = other_device::check(&job, stored, &self.target)? {
             reporter.note(&note);
         }
+        load::overwrites::check_existing(&job, detected)?;
         let added = table.columns.get(stored.columns.len()..).unwrap_or_default();
+        self.target.check_no_tag(added)?;
         if !added.is_empty() || !widened.is_empty() {
             load::check_first_row(&job)?;
             self.alter(stored, added, &widened)?;

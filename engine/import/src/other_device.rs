@@ -1,10 +1,12 @@
-//! Notices a file that replaces the stored rows of another device, in a table without tags.
+//! Notices a file that replaces stored rows, which may be those of another device.
 
 use model::{Code, DataType, Error, Result, Value, quote_name, quote_text};
 
 use crate::detect::names;
 use crate::load::{Job, first_rows};
 use crate::message::{excerpt, shell_word};
+use crate::plan::child_name::Naming;
+use crate::plan::field::Field;
 use crate::table::Table;
 use crate::target::Target;
 
@@ -26,7 +28,7 @@ struct Difference {
 /// Refuses a file that would replace the readings of another device. One that may be a correction gets a note.
 pub(super) fn check(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Result<Option<String>> {
     let Some(Difference { name, own, other, is_loss }) = difference(job, stored, target) else {
-        return Ok(None);
+        return Ok(changed_values(job, stored, target));
     };
     let (name, own, other) = (excerpt(&name), excerpt(&own), excerpt(&other.to_string()));
     let what = format!("replace stored rows with {name}={other}, because their times are the same");
@@ -44,6 +46,65 @@ pub(super) fn check(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Resul
     .hint(format!("{remedy}; --allow-repeats replaces the stored rows")))
 }
 
+/// The note on first lines that change stored values. It looks at the series of the first line.
+fn changed_values(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<String> {
+    if stored.key.is_some()
+        || job.args.allow_repeats
+        || (job.plan.name.naming == Naming::Given && !job.plan.tags.is_empty())
+    {
+        return None;
+    }
+    let (rows, tags) = (first_rows(job, ROWS_MAX).ok()?, 1..=job.plan.tags.len());
+    let series = rows.first()?.1.get(tags.clone())?;
+    let rows =
+        Vec::from_iter(rows.iter().map(|(_, row)| row).filter(|row| row.get(tags.clone()) == Some(series)));
+    let time = quote_name(&stored.columns.first()?.name);
+    let mut conditions = vec![among_times(&time, rows.iter().copied())];
+    for (tag, value) in job.plan.tags.iter().zip(series) {
+        let name = quote_name(&tag.column.name);
+        conditions.push(
+            literal(value).map_or_else(|| format!("{name} IS NULL"), |value| format!("{name} = {value}")),
+        );
+    }
+    let is_stored = |field: &Field| stored.columns.iter().any(|column| column.name == field.column.name);
+    let fields =
+        Vec::from_iter((tags.end() + 1..).zip(&job.plan.values).filter(|(_, field)| is_stored(field)));
+    let columns = fields.iter().map(|(_, field)| quote_name(&field.column.name));
+    let columns = Vec::from_iter([time].into_iter().chain(columns)).join(", ");
+    let stored_rows = target.rows(&columns, &conditions.join(" AND "));
+    let mut changes = stored_rows.iter().filter_map(|old| {
+        let row = rows.iter().rfind(|row| row.first() == old.first())?;
+        fields.iter().zip(old.iter().skip(1)).find_map(|((at, field), old)| {
+            row.get(*at).filter(|new| is_other_value(old, new)).map(|new| (&field.column.name, old, new))
+        })
+    });
+    let (name, old, new) = changes.next()?;
+    let [name, old, new] = [name.clone(), digits(old), digits(new)].map(|text| excerpt(&text));
+    Some(format!(
+        "{} of the first {} lines overwrite stored values, such as {name}={old} with {new}; \
+         unless the file is a correction, give each device or quantity its own child table",
+        changes.count() + 1,
+        rows.len()
+    ))
+}
+
+/// The condition that the column `time` is the time of one of `rows`.
+fn among_times<'r>(time: &str, rows: impl Iterator<Item = &'r Vec<Value>>) -> String {
+    let times = rows.filter_map(|row| match row.first() {
+        Some(Value::Timestamp(ticks)) => Some(ticks.to_string()),
+        _ => None,
+    });
+    format!("{time} IN ({})", Vec::from_iter(times).join(", "))
+}
+
+fn literal(value: &Value) -> Option<String> {
+    match value {
+        Value::Null => None,
+        Value::Text(text) => Some(quote_text(text)),
+        number => Some(number.to_string()),
+    }
+}
+
 /// Other identifiers, such as `run_id`, can change when a file is produced again.
 fn names_device(column: &str) -> bool {
     const WORDS: &[&str] = &["device", "dev", "sensor", "meter", "host", "site", "station"];
@@ -51,13 +112,16 @@ fn names_device(column: &str) -> bool {
     WORDS.contains(&name.strip_suffix("id").or_else(|| name.strip_suffix("name")).unwrap_or(&name))
 }
 
-/// The types differ if the file widens the column.
-fn is_other_number(old: &Value, new: &Value) -> bool {
-    let digits = |value: &Value| match value {
+fn digits(value: &Value) -> String {
+    match value {
         Value::Float(number) => number.to_string(),
         Value::Double(number) => number.to_string(),
         other => other.to_string(),
-    };
+    }
+}
+
+/// The types differ if the file widens the column.
+fn is_other_value(old: &Value, new: &Value) -> bool {
     !old.is_null() && !new.is_null() && old != new && digits(old) != digits(new)
 }
 
@@ -77,12 +141,8 @@ fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<Diff
     }
     fields.sort_by_key(|(_, field)| !names_device(&field.column.name));
     let rows = first_rows(job, ROWS_MAX).ok()?;
-    let times = Vec::from_iter(rows.iter().filter_map(|(_, row)| match row.first() {
-        Some(Value::Timestamp(ticks)) => Some(ticks.to_string()),
-        _ => None,
-    }));
     let time = quote_name(&stored.columns.first()?.name);
-    let times = format!("{time} IN ({})", times.join(", "));
+    let times = among_times(&time, rows.iter().map(|(_, row)| row));
     // Compares the stored rows that meet `condition` with the lines that replace them.
     let has_other_reading = |label: &str, condition: &str| {
         let readings = Vec::from_iter(job.plan.values.iter().enumerate().filter(|(_, field)| {
@@ -95,17 +155,13 @@ fn difference(job: &Job<'_>, stored: &Table, target: &Target<'_>) -> Option<Diff
         target.rows(&columns.join(", "), condition).iter().any(|old| {
             rows.iter().rfind(|(_, row)| row.first() == old.first()).is_some_and(|(_, row)| {
                 let mut pairs = readings.iter().zip(old.iter().skip(1));
-                pairs.any(|((at, _), old)| row.get(at + 1).is_some_and(|new| is_other_number(old, new)))
+                pairs.any(|((at, _), old)| row.get(at + 1).is_some_and(|new| is_other_value(old, new)))
             })
         })
     };
     let constants = fields.into_iter().filter_map(|(at, field)| {
         let value = rows.first()?.1.get(at + 1)?;
-        let literal = match value {
-            Value::Null => return None,
-            Value::Text(text) => quote_text(text),
-            number => number.to_string(),
-        };
+        let literal = literal(value)?;
         rows.iter().all(|(_, row)| row.get(at + 1) == Some(value)).then_some((&field.column.name, literal))
     });
     constants.take(COLUMNS_MAX).find_map(|(name, literal)| {

@@ -4,7 +4,7 @@ use client::{Column, ReplacedValue};
 use hashbrown::HashMap;
 use model::{Code, DurationLiteral, Error, ErrorKind, Precision, Result, Value, quote_name, quote_text};
 
-use crate::load::Destination;
+use crate::load::{Batch, Child, Destination};
 use crate::options::{Options, TableName};
 use crate::replicas::Dnodes;
 use crate::table::{Database, Table};
@@ -31,6 +31,41 @@ pub trait Writer: Destination {
     fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()>;
 }
 
+/// Presents one child table as a normal table, for a file that has no column for its device.
+struct ChildWriter<'a> {
+    stable: Box<dyn Writer + 'a>,
+    child: Child,
+}
+
+impl Writer for ChildWriter<'_> {
+    fn table(&self) -> Table {
+        let table = self.stable.table();
+        Table { tags: Vec::new(), times: table.times.of_table(&self.child.name).into(), ..table }
+    }
+
+    fn select(&mut self, columns: &[&str]) -> Result<()> {
+        self.stable.select(columns)
+    }
+
+    fn log_replaced(&mut self, file: &str, values: &[ReplacedValue]) -> Result<()> {
+        self.stable.log_replaced(file, values)
+    }
+}
+
+impl Destination for ChildWriter<'_> {
+    fn write(&mut self, batch: Batch, _: &[Child]) -> Result<()> {
+        self.stable.write(batch, std::slice::from_ref(&self.child))
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.stable.flush()
+    }
+
+    fn acknowledged_rows(&self) -> u64 {
+        self.stable.acknowledged_rows()
+    }
+}
+
 /// The quoted `DEFAULT_POLICY` in the result of SHOW CREATE DATABASE, which prints no quoted text behind it, and omits
 /// `autogen`.
 #[must_use]
@@ -55,9 +90,27 @@ impl<'a> Target<'a> {
     }
 
     pub fn writer(&self) -> Result<Box<dyn Writer + 'a>> {
-        let writer = self.server.writer(self.into)?;
+        let writer: Box<dyn Writer + 'a> = match self.server.writer(self.into) {
+            Err(error) if error.code() == Code::TableNotExist => Box::new(ChildWriter {
+                stable: self.server.writer(&self.stable().ok_or(error)?)?,
+                child: Child { name: self.into.table.clone(), tags: Vec::new() },
+            }),
+            opened => opened?,
+        };
         writer.table().columns.first().map_or(Ok(()), |time| self.check_precision(time.precision))?;
         Ok(writer)
+    }
+
+    /// Its super table, if it is a child table.
+    fn stable(&self) -> Option<TableName> {
+        let TableName { database, table } = self.into;
+        let sql = format!(
+            "SELECT stable_name FROM information_schema.ins_tables WHERE db_name = {} AND table_name = {}",
+            quote_text(database),
+            quote_text(table)
+        );
+        let Value::Text(table) = self.server.query(&sql).ok()?.pop()?.pop()? else { return None };
+        Some(TableName { database: database.clone(), table })
     }
 
     /// The table, if it exists.
@@ -170,6 +223,20 @@ impl<'a> Target<'a> {
         self.server.execute(&sql)
     }
 
+    /// A child table cannot get a column with the name of one of its tags.
+    pub fn check_no_tag(&self, added: &[Column]) -> Result<()> {
+        let Some(stable) = added.first().and_then(|_| self.stable()) else { return Ok(()) };
+        let tags = self.server.writer(&stable)?.table().tags;
+        match tags.iter().find(|tag| added.iter().any(|column| column.name.eq_ignore_ascii_case(&tag.name))) {
+            Some(tag) => Err(Error::text(
+                Code::InvalidParameters,
+                format!("the column {} is a tag of {}", tag.name, self.into),
+            )
+            .hint(format!("import into {stable}, which finds each row's child table by its tags"))),
+            None => Ok(()),
+        }
+    }
+
     /// It is no error if another import has just added it.
     pub fn add_column(&self, column: &Column) -> Result<()> {
         match self.alter("ADD COLUMN", column) {
@@ -185,7 +252,7 @@ impl<'a> Target<'a> {
     }
 
     fn alter(&self, action: &str, column: &Column) -> Result<()> {
-        let (table, name) = (self.name(), quote_name(&column.name));
+        let (table, name) = (quoted(self.stable().as_ref().unwrap_or(self.into)), quote_name(&column.name));
         self.server.execute(&format!("ALTER TABLE {table} {action} {name} {}", column.data_type))
     }
 
@@ -198,7 +265,7 @@ impl<'a> Target<'a> {
     }
 
     fn name(&self) -> String {
-        format!("{}.{}", quote_name(&self.into.database), quote_name(&self.into.table))
+        quoted(self.into)
     }
 
     fn query_if_allowed(&self, sql: &str) -> Result<Option<Vec<Vec<Value>>>> {
@@ -207,6 +274,10 @@ impl<'a> Target<'a> {
             rows => rows.map(Some),
         }
     }
+}
+
+fn quoted(name: &TableName) -> String {
+    format!("{}.{}", quote_name(&name.database), quote_name(&name.table))
 }
 
 #[cfg(test)]

@@ -211,3 +211,36 @@ fn what_loggers_write_loses_nothing_in_silence() {
     let (status, said) = import(&server, "h.csv", "ts,at,v\n2025-01-01,2026-01-01,1\n", &["--into", "d.h"]);
     assert!(status == 0 && said.contains("time=ts") && said.contains("--ts selects another: at"), "{said}");
 }
+
+#[test]
+fn a_file_without_a_device_column_goes_into_a_child_table() {
+    let server = Server::start();
+    server.sql(
+        "CREATE DATABASE a; CREATE STABLE a.obs (ts TIMESTAMP, temp INT) TAGS (station VARCHAR(9)); \
+         CREATE TABLE a.`graz.1` USING a.obs TAGS ('graz') a.graz_1 USING a.obs TAGS ('other')",
+    );
+    let text = "ts,temp,rain\n2026-10-01 00:00,5.5,2\n";
+    let (status, said) = import(&server, "f.csv", text, &["--into", "a.`graz.1`"]);
+    assert!(status == 0 && !said.contains("created table"), "{said}");
+    assert_eq!(server.sql("SELECT station, temp, rain FROM a.obs").trim(), "station,temp,rain\ngraz,5.5,2");
+}
+
+#[test]
+fn a_later_file_may_lack_a_tag_and_is_told_what_it_overwrites() {
+    let server = Server::start();
+    let load = |rows: &str, into: &str| {
+        let tags: &[&str] = if into == "a.pm" { &["--tags", "sensor"] } else { &[] };
+        import(&server, "f.csv", format!("ts,sensor,v\n{rows}"), &[&["--into", into], tags].concat())
+    };
+    assert_eq!(load("2026-10-01 00:00,s1,55\n", "a.pm").0, 0);
+    server.sql("ALTER STABLE a.pm ADD TAG node VARCHAR(9); ALTER TABLE a.pm_s1 SET TAG node = 'esp'");
+    let (status, said) = load("2026-10-01 00:00,s1,55\n2026-10-01 00:00,s2,7\n", "a.pm");
+    assert!(status == 0 && said.contains("the file has no node") && !said.contains("overwrite"), "{said}");
+    let (_, said) = load("2026-10-01 00:00,s1,20\n2026-10-01 01:00,s1,21\n", "a.pm");
+    assert!(said.contains("1 of the first 2 lines overwrite stored values, such as v=55 with 20"), "{said}");
+    let counts =
+        server.sql("SELECT tbname, node, COUNT(*) AS n FROM a.pm GROUP BY tbname, node ORDER BY tbname");
+    assert_eq!(counts.trim(), "tbname,node,n\npm_s1,esp,2\npm_s2,,1");
+    let (status, said) = load("2026-10-02 00:00,s1,1\n", "a.pm_s1");
+    assert!(status == 1 && said.contains("import into a.pm,"), "{said}");
+}

@@ -152,7 +152,8 @@ fn assign_roles(
         }
     }
     names::check_unique(&input)?;
-    input.refuses_overwrites = table.is_none() && !args.allow_repeats;
+    let has_id = input.names.iter().any(|name| names::is_identifier(name));
+    input.refuses_overwrites = (table.is_none() || has_id) && !args.allow_repeats;
     influx::add_value_columns(&mut input, table)?;
     input.time_parts = names::of_flag(&input, &args.origin("ts"), &args.ts)?;
     let tags = names::of_flag(&input, &args.origin("tags"), &args.tags)?;

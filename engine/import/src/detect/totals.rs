@@ -163,7 +163,10 @@ fn find(detected: &Detected, args: &Options) -> Result<Vec<Longer>> {
     let given = args.time_format.clone().map(TimeReading::Format);
     let reading = given.or_else(|| time.times.reading(time.first.as_ref()).ok());
     let (Some(reading), Some(ends)) = (reading, end_columns(detected, time)) else { return Ok(Vec::new()) };
-    let (start_column, series) = (detected.time, series_columns(detected, args));
+    let (start_column, mut series) = (detected.time, series_columns(detected, args));
+    // One vehicle's trip is no total of the trips of others.
+    series
+        .extend(detected.values.iter().filter(|column| names::is_identifier(detected.input.name(**column))));
     let period = |row: Row<'_>, end: &mut String| -> Option<Period> {
         let start = row.cell(start_column).trimmed();
         end.clear();

@@ -199,3 +199,15 @@ fn metadata_with_its_own_header_is_passed_over() {
     }
     says("Source,Id\nX,7\nStamp at,a,b\n46047,1,2\n46048,3,4\n46049,5,6\n", "--ts 'Stamp at'");
 }
+
+#[test]
+fn periods_may_name_their_zone_around_a_clock_change() {
+    let file = "MTU (CET/CEST),price\n\
+        26/10/2025 01:45:00 - 26/10/2025 02:00:00 (CEST),1\n\
+        26/10/2025 02:45:00 (CEST) - 26/10/2025 02:00:00 (CET),2\n\
+        26/10/2025 02:45:00 (CET) - 26/10/2025 03:00:00,3\n\
+        26/10/2025 03:00:00 - 26/10/2025 03:15:00,4\n";
+    let read = preview(file, "", "");
+    let times = ["01:45+02:00|1", "02:45+02:00|2", "02:45+01:00|3", "03:00+01:00|4"];
+    assert_eq!(read.rows, times.map(|time| format!("2025-10-26T{time}")), "{}", read.said);
+}

@@ -398,3 +398,17 @@ fn every_value_is_stored_or_logged_or_the_file_is_refused() {
     }
     assert!(advised > 10 && refused > advised, "refused={refused} advised={advised}");
 }
+
+#[test]
+fn a_later_file_is_refused_if_an_id_tells_its_colliding_lines_apart() {
+    let (server, header) = (Fake::default(), "start,stop,bike id,status\n");
+    server.import(&format!("{header}2026-01-01 08:00,2026-01-01 08:10,1,ok\n"), "").unwrap();
+    // The second trip starts with the first and ends with the third, like a total.
+    let trips = "2026-01-02 08:00,2026-01-02 08:10,1,ok\n2026-01-02 08:00,2026-01-02 08:30,2,ok\n\
+        2026-01-02 08:20,2026-01-02 08:30,3,ok\n";
+    let error = server.import(&format!("{header}{trips}"), "").unwrap_err();
+    assert!(error.message().starts_with("lines that differ in bike id would overwrite"), "{error}");
+    assert_eq!(server.stored().len(), 1);
+    let corrected = "2026-01-02 08:00,2026-01-02 08:10,1,estimated\n2026-01-02 08:00,2026-01-02 08:10,1,ok\n";
+    assert_eq!(server.import(&format!("{header}{corrected}"), "").unwrap().repeats, 1);
+}

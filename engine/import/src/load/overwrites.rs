@@ -1,4 +1,4 @@
-//! Chooses the tags of a new table, and refuses to create one in which different rows would overwrite each other.
+//! Chooses the tags of a new table, and refuses a file whose different rows would overwrite each other.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -80,9 +80,7 @@ pub fn check(
     if job.args.allow_repeats {
         return Ok(());
     }
-    let composite = job.plan.key.and_then(|key| job.plan.values.get(key)).map(|field| field.source);
-    let key: Vec<_> = [detected.time].into_iter().chain(job.plan.name.columns()).chain(composite).collect();
-    let guessed = &detected.profile.keys;
+    let (key, guessed) = (key_columns(job), &detected.profile.keys);
     let exact = (guessed.columns != key).then(|| Keys::of(job.input, &key)).transpose()?;
     let (keys, identifiers) =
         (exact.as_ref().unwrap_or(guessed), identifiers(&job.plan, job.input.names.len()));
@@ -142,6 +140,37 @@ pub fn check(
         suggest(&advice.tag_names());
     }
     Err(Error::text(Code::RowsCollide, format!("{text} {counts}")).hint(advice.hint(create_database)))
+}
+
+/// For an existing table, fails only if an id column tells colliding lines apart. Other differences may be corrections.
+pub fn check_existing(job: &Job<'_>, detected: &Detected) -> Result<()> {
+    let mut ids = labels(job, detected, &identifiers(&job.plan, job.input.names.len()));
+    ids.retain(|at| {
+        job.plan.key != Some(*at)
+            && job.plan.values.get(*at).is_some_and(|field| names::is_identifier(&field.label))
+    });
+    let (key, guessed) = (key_columns(job), &detected.profile.keys);
+    if job.args.allow_repeats || ids.is_empty() || (guessed.columns == key && guessed.are_distinct()) {
+        return Ok(());
+    }
+    let all = resolve(job, &load_lines(job, None, &Quiet).repeats, &Apart::default(), None)?;
+    let mut differing =
+        ids.iter().filter_map(|at| Some((job.plan.values.get(*at)?, all.differences.get(*at)?.1?)));
+    let Some((id, line)) = differing.next() else { return Ok(()) };
+    let (name, file) = (printable(id.label.chars()), job.input.file());
+    let text = format!(
+        "lines that differ in {name} would overwrite each other: file={file} line={line} repeats={}",
+        all.repeats
+    );
+    Err(Error::text(Code::RowsCollide, text).hint(format!(
+        "import all files into a new table, whose tags or key have that column; {ALLOW_REPEATS}"
+    )))
+}
+
+/// The input columns that identify a row.
+fn key_columns(job: &Job<'_>) -> Vec<usize> {
+    let composite = job.plan.key.and_then(|key| job.plan.values.get(key)).map(|field| field.source);
+    [job.plan.time.source].into_iter().chain(job.plan.name.columns()).chain(composite).collect()
 }
 
 /// The name that flags use. A plan may give the column another one in the table.

@@ -127,7 +127,7 @@ pub fn period_start(text: &str) -> Option<&str> {
         .find_map(|word| text.split_once(word))?;
     // In `25.01.2026 - 08:00`, the dash stands between a date and its time.
     let is_end = if is_time_of_day(end) { start.contains(':') } else { Calendar::instant(end).is_some() };
-    // A zone that only the end has would be lost.
+    // A zone that only the end has would be lost. But ENTSO-E labels only the times in a clock change, as in `02:00 (CEST)`.
     let has_zone = |text: &str| {
         let mut scanner = Scanner(text.as_bytes());
         Calendar::instant(text).map_or_else(
@@ -135,7 +135,7 @@ pub fn period_start(text: &str) -> Option<&str> {
             |time| time.clock.offset.is_some(),
         )
     };
-    (is_end && (has_zone(start) || !has_zone(end))).then_some(start)
+    (is_end && (has_zone(start) || !has_zone(end) || end.ends_with("T)"))).then_some(start)
 }
 
 /// The first two fields of a cell that starts like `25.01.20`.
@@ -387,6 +387,9 @@ impl<'a> Scanner<'a> {
             return Some(None);
         }
         self.skip(b" ");
+        if let [b'(', name @ .., b')'] = self.0 {
+            return abbreviation_hours(std::str::from_utf8(name).ok()?).map(|hours| Some(hours * 3_600));
+        }
         let name = self.word();
         if self.0.is_empty() {
             return abbreviation_hours(name).map(|hours| Some(hours * 3_600));

@@ -17,7 +17,7 @@ pub struct ChildName {
     /// Whether the names are those of an export.
     keeps_dots: bool,
     pub naming: Naming,
-    /// The positions of the server's tags that the file lacks. They are not compared.
+    /// The positions of the tags that the file lacks, other than those of line protocol. They are not compared.
     pub omitted_tags: Vec<usize>,
 }
 
@@ -60,9 +60,11 @@ impl ChildName {
             Some(time) if time.name == ingest::POINT_TIME => Naming::Points,
             _ => Naming::Tags,
         };
-        let is_omitted =
-            |name: &str| is_server_tag(name) && names::position(input.names.iter(), name).is_none();
-        let omitted = table.tags.iter().enumerate().filter(|(_, tag)| is_omitted(&tag.name));
+        let labels = Vec::from_iter(detected.tags.iter().map(|tag| names::label(input, *tag)));
+        let omitted = table.tags.iter().enumerate().filter(|(_, tag)| {
+            (is_server_tag(&tag.name) || !table.is_hidden(tag))
+                && names::position(input.names.iter().chain(&labels), &tag.name).is_none()
+        });
         let omitted_tags = omitted.map(|(at, _)| at).collect();
         let unescapes_formulas = input.escapes_formulas() && !args.raw_text;
         Ok(Self { parts, unescapes_formulas, keeps_dots, naming, omitted_tags })

@@ -25,7 +25,7 @@ pub(super) struct Plan {
     pub values: Vec<Field>,
     /// In the super table's order; empty for a normal table.
     pub tags: Vec<Field>,
-    /// The ascending positions of the super table's hidden tags that the file lacks. They are NULL, and not in `tags`.
+    /// The ascending positions of the super table's tags that the file lacks. They are NULL, and not in `tags`.
     pub absent_tags: Vec<usize>,
     /// The position in `values` of the second column of a composite key.
     pub key: Option<usize>,
@@ -81,6 +81,15 @@ impl Plan {
             notes.push(
                 "the rows go to the default retention policy; a column _rp can name another one".to_owned(),
             );
+        }
+        let lacking =
+            absent_tags.iter().filter_map(|at| table.tags.get(*at)).filter(|tag| !table.is_hidden(tag));
+        let lacking = Vec::from_iter(lacking.map(|tag| &tag.name));
+        if !lacking.is_empty() {
+            notes.push(format!(
+                "the file has no {}: its rows go to the child table that has their other tags, or to a new one with NULL",
+                list(lacking, ", ")
+            ));
         }
         if !untyped.is_empty() {
             notes.push(format!(
@@ -140,7 +149,7 @@ fn tags(readings: &Readings<'_>, table: &Table) -> Result<(Vec<Field>, Vec<usize
     };
     let (mut fields, mut absent) = (Vec::<Field>::new(), Vec::new());
     for (at, tag) in table.tags.iter().enumerate() {
-        if table.is_hidden(tag) && names::position(detected.input.names.iter(), &tag.name).is_none() {
+        if names::position(detected.input.names.iter().chain(&labels), &tag.name).is_none() {
             absent.push(at);
         } else {
             fields.push(field(tag)?);
@@ -154,7 +163,9 @@ fn tags(readings: &Readings<'_>, table: &Table) -> Result<(Vec<Field>, Vec<usize
 
 fn check_kind(table: &Table, args: &Options) -> Result<()> {
     let (kind, hint) = match (table.tags.is_empty(), args.tags.is_empty()) {
-        (false, true) => ("a super table", "select its tag columns with --tags"),
+        (false, true) => {
+            ("a super table", "select its tag columns with --tags, or import into one of its child tables")
+        }
         (true, false) => ("a normal table", "remove --tags, or choose another --into"),
         _ => return Ok(()),
     };

@@ -110,7 +110,7 @@ fn is_boolean(stats: &ColumnProfile, is_tag: bool) -> bool {
     is_all_words && stats.count(Kind::String) < stats.values && !(is_tag && stats.null_words > 0)
 }
 
-/// Names the new text columns that a user may take for numbers or booleans.
+/// Names the new text columns that a user may take for numbers, booleans or times.
 pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
     let input = &detected.input;
     // Parquet has strings wherever its writer did not know better.
@@ -132,7 +132,10 @@ pub fn notes(detected: &Detected, plan: &Plan) -> Vec<String> {
         });
     let booleans =
         note("true and false are in quotes or among other values", |stats| stats.is_majority(stats.booleans));
-    numbers.into_iter().chain(booleans).collect()
+    let times = note("a query reads such times in its own zone, not in the file's", |stats| {
+        stats.is_majority(stats.times.dates()) && stats.times.has_time_of_day()
+    });
+    numbers.into_iter().chain(booleans).chain(times).collect()
 }
 
 /// Names the columns of an existing table that keep another type than the plan's.
