@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::Result;
-use model::rules::{Message, Originator, Scope};
+use model::rules::{EntityType, Message, Originator, Scope};
+use model::{Feature, Result};
 
 use crate::journal::{Recorded, Subject};
 use crate::nodes::common::config::{duration_ns, flag};
@@ -23,6 +23,8 @@ struct GeofencingEvents {
     inside_ns_min: i64,
     outside_ns_min: i64,
     reports_each_message: bool,
+    /// Older chains on query topics keep their state in memory, because their owners may lack WRITE.
+    finds_child_tables: bool,
     attribute: String,
     states: States<State>,
 }
@@ -31,6 +33,8 @@ struct GeofencingEvents {
 struct State {
     /// Oldest first.
     events: Vec<Event>,
+    /// Whether they are stored.
+    has_tags: bool,
     /// The assignment epoch in which they were equal to the stored ones.
     epoch: Option<u64>,
     /// Whether all positions since the events were loaded are older than those. A restart is then delivering a pack again
@@ -55,6 +59,7 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
         inside_ns_min: duration_ns(config, "minInsideDuration", 1)?,
         outside_ns_min: duration_ns(config, "minOutsideDuration", 1)?,
         reports_each_message: flag(config, "reportPresenceStatusOnEachMessage", setup.version > 0)?,
+        finds_child_tables: setup.info.level.has(Feature::ChainLevels),
         attribute: attribute_name(setup),
         states: States::default(),
     }))
@@ -104,11 +109,16 @@ impl GeofencingEvents {
         cx: &Context<'_>,
     ) -> Result<Option<Event>> {
         let (epoch, now_ns) = (cx.services.assignment_epoch(), cx.services.now_ns());
-        let has_tags = !originator.stable.is_empty();
-        if has_tags && state.epoch != Some(epoch) {
-            let events = self.load(originator, cx).await?;
-            *state =
-                State { may_replay: events.len() >= EVENTS_MAX, events, replayed: None, epoch: Some(epoch) };
+        if state.epoch != Some(epoch) {
+            if let Some(events) = self.load(originator, cx).await? {
+                *state = State {
+                    may_replay: events.len() >= EVENTS_MAX,
+                    events,
+                    has_tags: true,
+                    ..State::default()
+                };
+            }
+            state.epoch = Some(epoch);
         }
         state.may_replay &=
             state.events.first().is_some_and(|oldest| ts_ns < oldest.ts_ns && oldest.ts_ns <= now_ns);
@@ -128,7 +138,7 @@ impl GeofencingEvents {
             state.events.remove(0);
         }
         state.events.push(event);
-        if has_tags {
+        if state.has_tags {
             // If the write fails or is cancelled, the next message reads what is stored.
             state.epoch = None;
             let text = Vec::from_iter(state.events.iter().map(Event::encode)).join(" ");
@@ -153,11 +163,27 @@ impl GeofencingEvents {
         (has_stayed && !self.reports_each_message).then_some(Event { is_crossing: false, ..crossing })
     }
 
-    async fn load(&self, originator: &Originator, cx: &Context<'_>) -> Result<Vec<Event>> {
+    /// `None` unless the originator is a child table. The rows of a query topic do not say that.
+    async fn load(&self, originator: &Originator, cx: &Context<'_>) -> Result<Option<Vec<Event>>> {
+        let is_known = !originator.stable.is_empty();
+        if !is_known && (originator.entity != EntityType::Device || !self.finds_child_tables) {
+            return Ok(None);
+        }
         let device = storage::device(cx, originator).await?;
+        if !is_known && device.as_ref().is_none_or(|device| device.originator.stable.is_empty()) {
+            return Ok(None);
+        }
         let value =
             storage::attribute(device.as_deref(), Scope::Server, &self.attribute)?.unwrap_or_default();
-        Ok(value.as_str().unwrap_or_default().split(' ').filter_map(Event::decode).take(EVENTS_MAX).collect())
+        Ok(Some(
+            value
+                .as_str()
+                .unwrap_or_default()
+                .split(' ')
+                .filter_map(Event::decode)
+                .take(EVENTS_MAX)
+                .collect(),
+        ))
     }
 }
 

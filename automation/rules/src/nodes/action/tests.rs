@@ -255,6 +255,18 @@ async fn geofencing_events_survive_repeats_and_restarts() {
 }
 
 #[tokio::test]
+async fn a_geofence_stores_its_state_for_the_rows_of_a_query_topic() {
+    let config =
+        json!({"fetchPerimeterInfoFromMessageMetadata": false, "polygonsDefinition": "[[0,0],[2,2]]"});
+    let services = OneTag::default();
+    for (second, relation) in [(1, "Entered"), (2, "Success")] {
+        let mut position = at(second * 1_000, r#"{"latitude": 1, "longitude": 1}"#);
+        std::sync::Arc::make_mut(&mut position.originator).stable.clear();
+        assert_eq!(node("gps geofencing events", config.clone()).next(position, &services).await.0, relation);
+    }
+}
+
+#[tokio::test]
 async fn a_restart_loses_no_crossing_of_a_long_pack() {
     let config =
         json!({"fetchPerimeterInfoFromMessageMetadata": false, "polygonsDefinition": "[[0,0],[2,2]]"});

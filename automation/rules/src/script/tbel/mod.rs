@@ -48,8 +48,9 @@ struct Position {
 impl Position {
     fn error(self, problem: impl Display) -> Error {
         let Self { line, column } = self;
-        Error::with(Code::ScriptSyntax, format_args!("line {line}, column {column}: {problem}"))
-            .hint("correct the TBEL script, or switch the node to JavaScript; see `tidemark manual rule-scripts`")
+        Error::with(Code::ScriptSyntax, format_args!("line {line}, column {column}: {problem}")).hint(
+            "correct the TBEL script, or switch the node to JavaScript; see `tidemark manual rule-scripts`",
+        )
     }
 
     fn unsupported(self, construct: impl Display) -> Error {
@@ -62,6 +63,7 @@ impl Position {
             return Ok(());
         }
         let error = self.error(format_args!("{construct} is not supported in a chain of release 0.4.0"));
-        Err(error.hint("finalize the upgrade, and import the chain again; see `tidemark manual rule-scripts`"))
+        Err(error
+            .hint("finalize the upgrade, and import the chain again; see `tidemark manual rule-scripts`"))
     }
 }
