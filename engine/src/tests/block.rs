@@ -231,3 +231,28 @@ async fn a_super_table_or_database_is_replaced_only_at_commit() {
     assert!(fixture.sql("SELECT w FROM s").await.is_empty());
     assert_eq!(fixture.sql("SHOW STABLES").await.len(), 2);
 }
+
+#[tokio::test]
+async fn a_column_is_not_dropped_for_a_statement_that_is_refused() {
+    let fixture = filled().await;
+    fixture.sql("ALTER TABLE t ADD COLUMN w INT").await;
+    for next in ["ALTER TABLE t ADD v integer", "ALTER TABLE t ADD x serial"] {
+        let mut block = BlockDrops::default();
+        let error =
+            run(&fixture, &mut block, &format!("ALTER TABLE t DROP COLUMN v; {next}")).await.unwrap_err();
+        assert_eq!(error.code(), Code::NotSupported, "{error}");
+        fixture.engine.roll_back_block(&fixture.root, block).await;
+        assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"], "{next}");
+    }
+    let mut block = BlockDrops::default();
+    run(
+        &fixture,
+        &mut block,
+        "ALTER TABLE t DROP COLUMN v; ALTER TABLE t ADD v text; ALTER TABLE t DROP COLUMN w",
+    )
+    .await
+    .unwrap();
+    assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "w", "v"]);
+    fixture.engine.commit_block(&fixture.root, block).await.unwrap();
+    assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "v"]);
+}

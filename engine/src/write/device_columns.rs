@@ -23,8 +23,8 @@ pub(super) fn may_name_device(columns: &[ColumnDef], position: usize) -> bool {
     let Some([column, later @ ..]) = columns.get(position..) else { return false };
     let word = last_word(&column.name);
     let is_in = |words: &str, word: &str| words.split(' ').any(|known| known == word);
-    let is_id =
-        is_in(ID_WORDS, &word) || word.strip_suffix("id").is_some_and(|word| is_in(DEVICE_WORDS, word));
+    let ends_in_id = |stem: &str| column.data_type.is_integer() || is_in(DEVICE_WORDS, stem);
+    let is_id = is_in(ID_WORDS, &word) || word.strip_suffix("id").is_some_and(ends_in_id);
     let is_fraction = |other: &ColumnDef| other.data_type.is_numeric() && !other.data_type.is_integer();
     match column.data_type {
         _ if is_in(VALUE_WORDS, &word) => false,
@@ -77,6 +77,7 @@ mod tests {
         }
         let integers = [column("boiler", DataType::BigInt), column("strokes", DataType::BigInt)];
         assert_eq!([0, 1].map(|position| may_name_device(&integers, position)), [true, false]);
+        assert!(may_name_device(&[column("bikeid", DataType::Int)], 0));
         assert!(may_name_device(&[float, column("boiler", DataType::BigInt)], 1));
     }
 }

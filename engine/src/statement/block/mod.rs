@@ -10,6 +10,7 @@
 //! rows too. It copies its rows first.
 
 mod claim;
+mod columns;
 mod copies;
 mod deletes;
 
@@ -19,6 +20,7 @@ use query::ast::{ObjectName, Statement, StreamStatement};
 use query::lexer::{Lexer, TokenKind};
 use query::parser::{self, Parsed};
 
+use self::columns::ColumnDrop;
 use self::copies::Original;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -26,6 +28,7 @@ use crate::resolve::Found;
 use crate::saved_rows::SavedRowsSlot;
 use crate::session::{Session, StatementContext};
 
+const NEEDS_COMMIT: &str = "in a transaction block, DROP needs a COMMIT";
 const COMMIT_FIRST: &str =
     "a rollback could not restore what is dropped; COMMIT right after the DROP, or use autocommit";
 
@@ -38,6 +41,7 @@ enum Step {
     Drop(Box<DropStep>),
     Create(Box<Replacement>),
     Delete(SavedRowsSlot),
+    DropColumn(Box<ColumnDrop>),
 }
 
 struct DropStep {
@@ -224,20 +228,31 @@ impl Engine {
             block.check_next(cx, sql)?;
             let mut statement = None;
             // Nothing is dropped for a definition that is invalid.
-            if verb == "DROP" || (verb == "CREATE" && block.pending().next().is_some()) {
+            if verb == "DROP" || verb == "ALTER" || (verb == "CREATE" && block.pending().next().is_some()) {
                 let parsed = parser::parse_with_notes(sql, &self.parse_options(cx))?;
                 block.check_replacement(cx, &parsed)?;
+                block.check_added_again(cx, &parsed.statement)?;
                 statement = Some(parsed);
             }
             let next = statement.as_ref().map(|parsed| &parsed.statement);
+            let mut warnings = self.drop_pending_columns(session, block).await?;
+            if block.pending().next().is_none()
+                && let Some(dropped) = self.column_drop(session, cx, next).await?
+            {
+                block.0.push(Step::DropColumn(Box::new(dropped)));
+                return Ok(Admission {
+                    deferred: Some(Outcome::Noted(NEEDS_COMMIT.to_owned())),
+                    is_undoable: false,
+                    warnings,
+                });
+            }
             if let Some(objects) = self.dropped_by(session, cx, next).await? {
-                let note = "in a transaction block, DROP needs a COMMIT";
-                let deferred = (!objects.is_empty()).then(|| Outcome::Noted(note.to_owned()));
+                let deferred = (!objects.is_empty()).then(|| Outcome::Noted(NEEDS_COMMIT.to_owned()));
                 for object in objects {
                     self.check_unused(&object)?;
                     block.defer_drop(object, next.is_some_and(Statement::cascades))?;
                 }
-                return Ok(Admission { is_undoable: deferred.is_some(), deferred, warnings: Vec::new() });
+                return Ok(Admission { is_undoable: deferred.is_some(), deferred, warnings });
             }
             let waiting = self.must_wait(session, cx, block, sql, next).await?;
             if let (Some(object), Some(Parsed { statement, mut notes, .. })) = (waiting, statement) {
@@ -246,9 +261,9 @@ impl Engine {
                 notes.push(format!("{} will be replaced at COMMIT", replacement.object.name));
                 block.0.push(Step::Create(Box::new(replacement)));
                 let deferred = Some(Outcome::Noted(notes.join("\n")));
-                return Ok(Admission { deferred, is_undoable: true, warnings: Vec::new() });
+                return Ok(Admission { deferred, is_undoable: true, warnings });
             }
-            let warnings = self.drop_pending_tables(session, cx, block, sql).await?;
+            warnings.extend(self.drop_pending_tables(session, cx, block, sql).await?);
             let is_undoable = verb == "DELETE";
             block.0.extend(is_undoable.then(|| Step::Delete(SavedRowsSlot::default())));
             Ok(Admission { deferred: None, is_undoable, warnings })
@@ -283,7 +298,7 @@ impl Engine {
                         let Some(saved) = slot.lock().take() else { continue };
                         notes.extend(self.discard_saved_rows(session, &saved).await);
                     }
-                    Step::Create(_) => {}
+                    Step::Create(_) | Step::DropColumn(_) => {}
                 }
             }
             Ok(notes)
@@ -307,7 +322,7 @@ impl Engine {
                         warnings.extend(self.undo_delete(session, &saved).await);
                         continue;
                     }
-                    Step::Create(_) => continue,
+                    Step::Create(_) | Step::DropColumn(_) => continue,
                 };
                 if let Err(error) = self.restore_table(session, &drop_step, &mut warnings).await {
                     let (Object { database, name, .. }, copy) =
@@ -331,6 +346,7 @@ impl Engine {
                 Step::Drop(drop_step) if drop_step.is_pending => {
                     notes.extend(self.drop_with(session, &drop_step.object, drop_step.cascades).await?)
                 }
+                Step::DropColumn(dropped) => notes.extend(self.drop_column(session, dropped).await?),
                 Step::Drop(_) | Step::Delete(_) => {}
                 Step::Create(replacement) => {
                     self.execute_parsed(session, &replacement.cx, replacement.statement.clone()).await?;

@@ -272,13 +272,17 @@ impl Builder {
     fn invalid(&self, text: &str) -> PgError {
         let data_type = self.target.data_type;
         let (state, hint) = match data_type {
-            DataType::Timestamp => {
-                ("22007", "write a time as 2026-05-04 08:00:00+02; skip a line of names with HEADER")
-            }
+            DataType::Timestamp => (
+                "22007",
+                "write a time as 2026-05-04 08:00:00+02; skip a line of names with HEADER, and name the columns if the table has another order",
+            ),
             DataType::Geometry(_) => {
                 ("22P02", r"write well-known text that fits the column, or \x and well-known binary")
             }
-            _ => ("22P02", "correct the value; the option NULL says how a missing one is written"),
+            _ => (
+                "22P02",
+                "correct the value, or name the columns if the table has another order; the option NULL says how a missing one is written",
+            ),
         };
         PgError::new(state, format!("invalid input syntax for type {data_type}: \"{text:.64}\"")).hint(hint)
     }

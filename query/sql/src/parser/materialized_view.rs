@@ -6,7 +6,8 @@ use model::{Code, Error, Place, Result, Zone};
 
 use super::{NameKind, Parser, words};
 use crate::ast::{
-    BinaryOp, CreateMaterializedView, Expr, StreamStatement, ViewQuery, ViewSelect, ViewTerm, walk,
+    BinaryOp, CreateMaterializedView, Expr, SelectItem, StreamStatement, ViewQuery, ViewSelect, ViewTerm,
+    walk,
 };
 use crate::lexer::{TokenKind, with_dialect_quotes};
 
@@ -136,7 +137,7 @@ impl Parser<'_> {
         if self.at_word("DISTINCT") {
             return Err(self.refused_in_view("DISTINCT"));
         }
-        let items = self.comma_separated(Self::named_view_term)?;
+        let items = self.comma_separated(Self::view_items)?.concat();
         self.expect_word("FROM")?;
         if self.at(TokenKind::LeftParen) {
             return Err(self.refused_in_view("a subquery"));
@@ -161,6 +162,33 @@ impl Parser<'_> {
             _ if words::begins_clause(&word) => Err(self.refused_in_view(&word)),
             _ => Ok(ViewSelect { items, from, alias, filter, keys, window, having }),
         }
+    }
+
+    /// One item of the select list, or one for each output of COLS.
+    fn view_items(&mut self) -> Result<Vec<ViewTerm>> {
+        if !self.at_cols_item() {
+            return Ok(vec![self.named_view_term()?]);
+        }
+        let start = self.next;
+        let items = self.cols()?;
+        // The terms need the source text of each part.
+        let end = std::mem::replace(&mut self.next, start + 2);
+        let selector = self.view_term()?;
+        let mut terms = Vec::new();
+        for item in items {
+            self.expect(TokenKind::Comma)?;
+            let output = self.named_view_term()?;
+            if let SelectItem::Expr { expr, alias, .. } = item {
+                terms.push(ViewTerm {
+                    expr,
+                    text: format!("COLS({}, {})", selector.text, output.text),
+                    alias,
+                    ..output
+                });
+            }
+        }
+        self.next = end;
+        Ok(terms)
     }
 
     fn named_view_term(&mut self) -> Result<ViewTerm> {

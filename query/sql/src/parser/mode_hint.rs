@@ -40,7 +40,11 @@ pub(super) fn add_to_any(error: Error, sql: &str, dialect: SqlDialect, is_prepar
     if !parse_all(sql, other, rule).is_ok_and(|statement| has_query(&statement)) {
         return error;
     }
-    let advice = format!("if the query is meant as {name}, run SET sql_dialect = '{other}' first");
+    let mut advice = format!("if the query is meant as {name}, run SET sql_dialect = '{other}' first");
+    // A materialized view refuses it in standard mode too.
+    if other == SqlDialect::Standard && sql.to_ascii_lowercase().contains("extract(") {
+        advice.push_str("; in the dialect, TO_CHAR(ts, 'hh24') gives the hour");
+    }
     let hint = match error.help() {
         "" => advice,
         specific => format!("{specific}; {advice}"),

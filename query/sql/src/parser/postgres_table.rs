@@ -85,6 +85,9 @@ impl Parser<'_> {
     pub(super) fn postgres_type(&mut self, place: TypePlace) -> Result<Option<DataType>> {
         let bytes_max = if place == TypePlace::Tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
         let has_length = self.peek_at(1).kind == TokenKind::LeftParen;
+        for word in ["SERIAL", "BIGSERIAL", "SMALLSERIAL"] {
+            self.refuse_word(word, "serial", "leave the column out, because the time identifies a row")?;
+        }
         let data_type = if let Some((_, data_type)) = ALIASES.iter().find(|(words, _)| self.take_words(words))
         {
             *data_type
@@ -233,6 +236,14 @@ impl Parser<'_> {
             self.remark(format!(
                 "the table begins with its primary key ({}{key}){advice}; rows with the same key replace each other",
                 time.name
+            ));
+        }
+        if let Some(key) =
+            columns.first().filter(|column| column.is_key && has_key && is_moved && !is_time_key)
+        {
+            self.remark(format!(
+                "{} alone is not unique: a write with another {} adds a row, so a join on it can match several",
+                key.name, time.name
             ));
         }
         time.spelling.is_not_null = false;

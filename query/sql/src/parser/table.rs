@@ -379,6 +379,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn alter_table(&mut self, stable: bool) -> Result<Statement> {
+        self.refuse_if_exists()?;
         let name = self.object_name(NameKind::Table)?;
         if !stable && self.take_words(&["SET", "TAG"]) {
             return self.set_tags(name);
@@ -387,14 +388,50 @@ impl Parser<'_> {
         Ok(Statement::AlterTable { stable, name, change })
     }
 
+    fn refuse_if_exists(&self) -> Result<()> {
+        match self.at_words(&["IF", "EXISTS"]) {
+            true => Err(self.unsupported("IF EXISTS in ALTER TABLE").hint("leave it out")),
+            false => Ok(()),
+        }
+    }
+
+    /// `ADD COLUMN`. Standard mode may leave out the second word.
+    fn take_add_column(&mut self) -> bool {
+        let others = ["TAG", "BASE", "CONSTRAINT", "PRIMARY", "UNIQUE", "FOREIGN", "CHECK"];
+        let adds_other = others.iter().any(|word| self.is_word(self.peek_at(1), word));
+        self.take_words(&["ADD", "COLUMN"]) || (self.is_standard() && !adds_other && self.take_word("ADD"))
+    }
+
+    /// `name [TO] name`.
+    fn renaming(&mut self) -> Result<(String, String)> {
+        let name = self.name(NameKind::Column)?;
+        self.take_word("TO");
+        Ok((name, self.name(NameKind::Column)?))
+    }
+
+    /// What follows `ALTER COLUMN`.
+    fn alter_column(&mut self) -> Result<AlterTable> {
+        let name = self.name(NameKind::Column)?;
+        if self.take_word("TYPE") || self.take_words(&["SET", "DATA", "TYPE"]) {
+            return Ok(AlterTable::ModifyColumn { name, data_type: self.new_type(TypePlace::Column)? });
+        }
+        Err(match self.is_standard() {
+            true => {
+                self.unsupported("this change of a column").hint("only ALTER COLUMN .. TYPE is supported")
+            }
+            false => self.unsupported("a reference to another table's column").hint(NO_VIRTUAL_TABLES),
+        })
+    }
+
     fn table_change(&mut self, stable: bool) -> Result<AlterTable> {
-        if self.take_words(&["ADD", "COLUMN"]) {
+        if self.take_add_column() {
             return self.add_columns();
         }
         if self.take_words(&["ADD", "TAG"]) {
             return self.added(TypePlace::Tag).map(AlterTable::AddTag);
         }
         if self.take_words(&["DROP", "COLUMN"]) {
+            self.refuse_if_exists()?;
             return self.name(NameKind::Column).map(AlterTable::DropColumn);
         }
         if self.take_words(&["DROP", "TAG"]) {
@@ -415,7 +452,7 @@ impl Parser<'_> {
             return Ok(AlterTable::ModifyTag { name, data_type: self.new_type(TypePlace::Tag)? });
         }
         if self.take_words(&["RENAME", "COLUMN"]) {
-            let (name, new_name) = (self.name(NameKind::Column)?, self.name(NameKind::Column)?);
+            let (name, new_name) = self.renaming()?;
             if stable {
                 let text = "Rename column only available for normal table";
                 return Err(
@@ -428,13 +465,16 @@ impl Parser<'_> {
             return Err(self.unsupported("ALTER TABLE .. RENAME TO").hint(NO_RENAME));
         }
         if self.take_words(&["RENAME", "TAG"]) {
-            let (name, new_name) = (self.name(NameKind::Column)?, self.name(NameKind::Column)?);
+            let (name, new_name) = self.renaming()?;
             return Ok(AlterTable::RenameTag { name, new_name });
         }
         if self.at_words(&["ADD", "BASE"]) || self.at_words(&["DROP", "BASE"]) {
             return Err(self.unsupported("BASE ON").hint(NO_VIRTUAL_TABLES));
         }
-        self.refuse_word("ALTER", "a reference to another table's column", NO_VIRTUAL_TABLES)?;
+        if self.take_word("ALTER") {
+            self.take_word("COLUMN");
+            return self.alter_column();
+        }
         if self.at_word("COMMENT") || self.at_word("TTL") || self.at_word("KEEP") {
             return self.table_options(stable).map(AlterTable::Options);
         }
@@ -460,8 +500,9 @@ impl Parser<'_> {
             if is_last {
                 return Ok(AlterTable::AddColumns { columns, optional });
             }
-            self.expect_word("ADD")?;
-            self.expect_word("COLUMN")?;
+            if !self.take_add_column() {
+                return Err(self.unexpected());
+            }
         }
     }
 

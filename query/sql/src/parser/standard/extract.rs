@@ -94,7 +94,10 @@ fn placeholders(count: usize) -> String {
 /// Fails if `token` begins a clause of PostgreSQL's INSERT.
 fn refuse_clause(text: Text<'_>, token: &Lexeme) -> Result<()> {
     let (clause, hint) = if text.is_one_of(token, &["ON"]) {
-        ("ON CONFLICT", "remove the clause: a row replaces the one with the same timestamp and key")
+        (
+            "ON CONFLICT",
+            "remove the clause: a row replaces the one with the same timestamp and key, and is added if its timestamp differs",
+        )
     } else if text.is_one_of(token, &["RETURNING"]) {
         ("RETURNING", "remove the clause, and query the rows")
     } else {

@@ -47,6 +47,35 @@ fn type_names_are_aliases_in_standard_mode_only() {
 }
 
 #[test]
+fn alter_table_takes_postgresqls_spellings() {
+    for (written, in_dialect) in [
+        ("ALTER COLUMN v TYPE int8", "MODIFY COLUMN v BIGINT"),
+        ("ALTER v SET DATA TYPE double precision", "MODIFY COLUMN v DOUBLE"),
+        ("RENAME COLUMN v TO w", "RENAME COLUMN v w"),
+        ("RENAME TAG v TO w", "RENAME TAG v w"),
+        ("ADD v integer", "ADD COLUMN v INT"),
+        ("ADD TAG v integer", "ADD TAG v INT"),
+    ] {
+        let parsed = standard(&format!("ALTER TABLE t {written}")).unwrap();
+        assert_eq!(parsed.statement, parse(&format!("ALTER TABLE t {in_dialect}")).unwrap(), "{written}");
+    }
+    for sql in [
+        "ALTER TABLE IF EXISTS t ADD v int",
+        "ALTER TABLE t DROP COLUMN IF EXISTS v",
+        "ALTER TABLE t ALTER COLUMN v SET NOT NULL",
+        "CREATE TABLE t (id serial, ts timestamptz)",
+    ] {
+        assert_eq!(standard(sql).unwrap_err().code(), Code::NotSupported, "{sql}");
+    }
+}
+
+#[test]
+fn a_key_without_the_time_gets_a_note() {
+    let notes = same("id int primary key, v int, ts timestamptz", "ts TIMESTAMP, id INT PRIMARY KEY, v INT");
+    assert!(notes.contains("id alone is not unique"), "{notes}");
+}
+
+#[test]
 fn float_keeps_four_bytes_in_a_definition_of_the_dialect() {
     assert!(same("ts timestamp, v float", "ts TIMESTAMP, v FLOAT").contains("four bytes here"));
     assert!(
