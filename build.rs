@@ -13,7 +13,8 @@ const SIZE_FLAGS: [&str; 2] = ["-Wl,--icf=all", "-Wl,-z,pack-relative-relocs"];
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=docs");
-    let mut pages = vec![page("changelog", "CHANGELOG.md")];
+    let mut pages =
+        vec![page("changelog", "CHANGELOG.md"), page("alerts.yml", "packaging/prometheus/alerts.yml")];
     list_pages(Path::new("docs"), &mut pages)?;
     pages.sort();
     let out_dir = PathBuf::from(env::var_os("OUT_DIR").ok_or(io::ErrorKind::NotFound)?);

@@ -1,5 +1,7 @@
 //! `tidemark manual`: the pages that errors and `--help` cite. `cargo install` installs only the binary, so they are part of it.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 
 use clap::Args;
@@ -8,6 +10,8 @@ use tool_common::output_failed;
 
 /// Each page's path below `docs/` without `.md`, and its text. `build.rs` writes the list.
 const PAGES: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+
+const SUGGESTIONS_MAX: usize = 5;
 
 /// `tidemark manual`.
 #[derive(Debug, Args)]
@@ -29,11 +33,26 @@ pub(super) fn print(args: &ManualArgs) -> Result<()> {
 fn find(link: &str) -> Result<&'static str, String> {
     let path = link.split_once('#').map_or(link, |(path, _)| path);
     let name = path.trim_start_matches("../").trim_start_matches("docs/").trim_end_matches(".md");
-    let exact = PAGES.iter().find(|(page, _)| page.eq_ignore_ascii_case(name));
-    let in_a_directory = || PAGES.iter().find(|(page, _)| page.rsplit('/').next() == Some(name));
-    exact.or_else(in_a_directory).map(|(_, text)| *text).ok_or_else(|| {
-        "no such page; `tidemark manual` lists them, and the internals are only in the repository".to_owned()
+    let named = |name: &str| PAGES.iter().find(|(page, _)| page.eq_ignore_ascii_case(name));
+    let file_name = |path: &str| path.rsplit('/').next().map(str::to_owned);
+    let found = named(name).or_else(|| {
+        let is_internal = name.contains("internals/") || name.contains("decisions/");
+        PAGES.iter().find(|(page, _)| !is_internal && file_name(page) == file_name(name))
+    });
+    found.map(|(_, text)| *text).ok_or_else(|| match pages_about(name).as_slice() {
+        [] => "no such page; `tidemark manual` lists them, and the internals are only in the repository"
+            .to_owned(),
+        pages => format!("no such page, but these mention it: {}", pages.join(", ")),
     })
+}
+
+/// The pages that have `words` most often.
+fn pages_about(words: &str) -> Vec<&'static str> {
+    let words = words.to_lowercase().replace('-', " ");
+    let counts =
+        PAGES.iter().map(|(page, text)| (Reverse(text.to_lowercase().matches(&words).count()), *page));
+    let ranked = BTreeSet::from_iter(counts.filter(|(Reverse(count), _)| *count > 0));
+    ranked.into_iter().take(SUGGESTIONS_MAX).map(|(_, page)| page).collect()
 }
 
 #[cfg(test)]
@@ -50,14 +69,18 @@ mod tests {
         }
         assert_eq!(find("kafka"), Ok(include_str!("../../docs/kafka.md")));
         assert_eq!(find("changelog"), Ok(include_str!("../../CHANGELOG.md")));
-        assert!(find("internals/scans").is_err());
+        assert!(find("../packaging/prometheus/alerts.yml").is_ok() && find("internals/streams.md").is_err());
+        assert!(find("0x6f72").unwrap_err().contains("errors"));
     }
 
     fn check_citations(dir: &Path, cited: &mut usize) {
         for entry in fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_str().unwrap();
-            if name.starts_with(['.', '_']) || name.contains("test") || ["target", "manual.rs"].contains(&name) {
+            if name.starts_with(['.', '_'])
+                || name.contains("test")
+                || ["target", "manual.rs"].contains(&name)
+            {
                 continue;
             }
             if path.is_dir() {

@@ -289,6 +289,7 @@ mod tests {
             assert_eq!(error.exit_code(), 0, "{command}: {error}");
             let text = error.to_string();
             assert!(text.contains("Usage: tidemark"), "{command}: {text}");
+            assert!(!text.contains("docs/"), "{command}: cite `tidemark manual PAGE`");
             let long = text.lines().find(|line| line.chars().count() > 120);
             assert_eq!(long, None, "{command}: too wide for a terminal");
         }

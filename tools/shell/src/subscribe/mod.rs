@@ -117,7 +117,7 @@ pub struct SubscribeArgs {
     /// Also print metadata events (topics WITH META or ONLY META)
     #[arg(long)]
     pub with_meta: bool,
-    /// Set a consumer parameter, such as session.timeout.ms=6000; repeatable (see docs/subscriptions.md)
+    /// Set a consumer parameter, such as session.timeout.ms=6000; repeatable (see `tidemark manual subscriptions`)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_parameter)]
     pub parameters: Vec<(String, String)>,
     /// Exit with an error if the connection is lost or the consumer is removed from its group
