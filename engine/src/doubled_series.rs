@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use ingest::identity::tag_text;
 use model::tag_digest::is_absent;
-use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid, quote_name};
+use model::{Code, DatabaseInfo, Error, Result, StableInfo, TableInfo, TableUid};
 use query::ast::ObjectName;
 use query::source::{Relation, RelationKind, TableListRequest};
 use query::stream::{FittedPlan, TagOrigin, is_stream_child};
@@ -63,7 +63,7 @@ impl Engine {
                     ))
                 };
                 if is_doubled && self.has_any_row(database, &child).await? {
-                    return Err(refusal(database, target, &child));
+                    return Err(refusal(target, &child));
                 }
             }
             Ok(())
@@ -118,12 +118,9 @@ fn text_at(table: &TableInfo, position: usize) -> String {
     tags_of(table).get(position).map(tag_text).unwrap_or_default()
 }
 
-fn refusal(database: &DatabaseInfo, target: &StableInfo, child: &TableInfo) -> Error {
+fn refusal(target: &StableInfo, child: &TableInfo) -> Error {
     let detail =
         format!("the stream would double a series that {} already holds: table={}", target.name, child.name);
-    Error::with(Code::StreamTargetInvalid, detail).hint(format!(
-        "write INTO a new super table; or, if the source still has all rows, run DROP STABLE {}.{} and use FILL_HISTORY 1",
-        quote_name(&database.name),
-        quote_name(&target.name)
-    ))
+    Error::with(Code::StreamTargetInvalid, detail)
+        .hint("write INTO a new super table, and use FILL_HISTORY 1 to process the stored rows")
 }

@@ -198,8 +198,7 @@ impl Sources {
 fn warn_if_unknown(old: &ClusterSecret, new: &ClusterSecret) {
     let accepted = [Some(old.executor_password()), old.second_executor_password()];
     if !accepted.contains(&Some(new.executor_password())) {
-        let hint =
-            "check that cluster_secret_file is complete, and see `tidemark manual cluster-changes` for the steps of a change";
+        let hint = "check that cluster_secret_file is complete, and see `tidemark manual cluster-changes` for the steps of a change";
         tracing::warn!(
             hint,
             "the new cluster secret was not set as the second secret first, so other nodes may refuse it"

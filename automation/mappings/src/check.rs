@@ -52,6 +52,27 @@ pub fn check_producer_mapping(stored: &KafkaMapping, database: &Database, engine
     check(code, stored.mapping.as_ref(), &stored.options, Some(database), engine)
 }
 
+/// The note on the first template that probably does not mean what its author expects.
+#[must_use]
+pub fn template_note(templates: &[(String, String)]) -> Option<String> {
+    let is_operation = |text: &str| {
+        text.trim_start()
+            .strip_prefix(['*', '/', '+', '-'])
+            .is_some_and(|number| number.trim().parse::<f64>().is_ok())
+    };
+    let is_json_path =
+        |piece: &Piece| matches!(piece, Piece::Field(path) if path.contains('[') || path.contains(".*"));
+    templates.iter().find_map(|(name, template)| match template::parse(template).ok()?.as_slice() {
+        [Piece::Field(_), Piece::Literal(rest)] if is_operation(rest) => {
+            Some(format!("a template computes nothing, so {name} gets text; store the value as it is, and convert it in a view"))
+        }
+        pieces if pieces.iter().any(is_json_path) => {
+            Some(format!("a path has no brackets or wildcards, so {name} will stay empty; write an index as in $[values.0.time]"))
+        }
+        _ => None,
+    })
+}
+
 pub(crate) fn check_source_database(name: &str) -> Result<()> {
     check_database(Code::IntegrationConfig, name)
 }

@@ -12,7 +12,7 @@ mod check;
 mod mapping;
 mod source;
 
-pub use check::{check_listener_mapping, check_producer_mapping, check_roles, check_source};
+pub use check::{check_listener_mapping, check_producer_mapping, check_roles, check_source, template_note};
 pub use mapping::{Claims, Envelope, Mapping, Record, decoded_bytes};
 pub use source::{PendingOutcomes, ProducerWriter, SourceWriter};
 

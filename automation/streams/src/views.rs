@@ -56,6 +56,12 @@ impl Streams {
             "materialized view {name} has the time zone {}, and its windows are closed {side}",
             stream.zone
         )];
+        if plan.has_utc_hours() && zone != model::Zone::UTC {
+            notes.push(
+                "its windows are aligned to UTC; `tidemark manual recipes` shows how to keep local shifts"
+                    .to_owned(),
+            );
+        }
         notes.extend(self.shared_range_note(&stream, &plan));
         if let Outcome::Noted(note) = created {
             notes.push(note);

@@ -161,7 +161,7 @@ codes! {
     BackupExpired = 0x6F70, State, false, "the server has released the snapshots of the backup", "run the backup again";
     BackupLimit = 0x6F71, Busy, false, "too many backups are running", "wait for one to finish";
     TimeNotCovered = 0x6F72, Invalid, false, "the backups do not cover this time",
-        "choose a time that the backups cover, or omit --until";
+        "if the time is after the last backup, take another backup first; otherwise choose a covered time, or omit --until";
     BackupDamaged = 0x6F78, Damaged, false, "the backup is damaged",
         "tidemark backup DEST --verify lists the damage, and tidemark restore --backup ID chooses an intact backup";
     BackupDestination = 0x6F79, Invalid, false, "invalid backup destination", "use a directory or s3://BUCKET/PREFIX";
@@ -298,7 +298,8 @@ codes! {
     InvalidSelected = 0x2661, Invalid, false, "Invalid SELECTed expression", "";
     TableInfo = 0x2662, NotFound, false, "Fail to get table info", "";
     DuplicateAlias = 0x2663, Invalid, false, "Not unique table/alias", "give each table an alias of its own";
-    JoinInput = 0x2664, Invalid, false, "Join requires valid time series input", "";
+    JoinInput = 0x2664, Invalid, false, "Join requires valid time series input",
+        "a subquery must select a table's timestamp or _wstart; for other joins, run SET sql_dialect = 'standard'";
     TagsPseudoColumn = 0x2665, Invalid, false, "_TAGS only for child/super table", "";
     NoPrimaryTimestamp = 0x2666, Invalid, false, "Subquery does not output primary timestamp column", "";
     InvalidUsage = 0x2667, Invalid, false, "Invalid usage of expr", "";

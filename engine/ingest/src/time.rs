@@ -91,6 +91,23 @@ impl TimeRules {
         ticks.map(Some).ok_or_else(|| self.unreadable())
     }
 
+    /// The warning for a local `time` that a clock change skips. It was read as `ticks`, which a later time also gives.
+    pub(crate) fn skipped(&self, time: &Datum<'_>, ticks: i64, precision: Precision) -> Option<Error> {
+        let unix_s = ticks.div_euclid(precision.ticks_per_second());
+        let earlier = self.zone.offset_at(unix_s.saturating_sub(3_600));
+        if earlier >= self.zone.offset_at(unix_s) {
+            return None;
+        }
+        let read_at = |offset| {
+            Self { zone: Zone::Fixed(offset), ..self.clone() }.ticks(time, precision, 0).ok().flatten()
+        };
+        // A time with an offset of its own is the same in every zone.
+        (read_at(earlier) == Some(ticks) && read_at(earlier + 1) != Some(ticks)).then(|| {
+            Error::text(Code::InvalidTimestamp, "the clocks skip this time, so it is stored an hour later, where the next readings can replace it")
+                .hint("the device ignores summer time: give the mapping its offset, as in 'timeZone' = '+01:00'")
+        })
+    }
+
     /// The usual time, without 128-bit arithmetic. `None` leaves it to the general rules.
     fn of_whole_number(&self, time: &Datum<'_>, precision: Precision) -> Option<i64> {
         let number: i64 = time.text().filter(|_| self.format.is_none())?.parse().ok()?;

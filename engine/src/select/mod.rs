@@ -6,6 +6,7 @@ mod listing;
 mod numeric_text;
 mod schemas;
 mod slips;
+mod table_notes;
 mod view_expansion;
 
 use std::sync::Arc;
@@ -76,14 +77,15 @@ impl Engine {
                 let note =
                     if offline.is_empty() { note_on(&query).unwrap_or_default().to_owned() } else { offline };
                 let numeric_text = self.numeric_text(session, cx, &query, &relations).await;
-                let slips = {
+                let mut notes = table_notes::table_notes(&query, &relations);
+                {
                     let tables = Vec::from_iter(relations.known.iter().map(|(_, table)| table));
-                    find_slips(cx, &query.filters(), &tables)
-                };
+                    notes.extend(find_slips(cx, &query.filters(), &tables).iter().map(|slip| slip.note()));
+                }
                 let rows = self.select_from(session, cx, query, relations).await;
                 let outcome = rows.map(|rows| {
                     let outcome = Outcome::Rows(ResultStream { note, ..rows });
-                    slips.iter().fold(outcome, |outcome, slip| outcome.with_rows_note(&slip.note()))
+                    notes.iter().fold(outcome, |outcome, note| outcome.with_rows_note(note))
                 });
                 match (outcome, numeric_text) {
                     (Ok(outcome), Some(text)) => Ok(outcome.with_rows_note(&text.note())),

@@ -111,6 +111,10 @@ fn is_past_keep_local(options: &DatabaseOptions, bucket: i64, now_ns: i64) -> bo
 
 fn note(info: &DatabaseInfo, direction: Direction, Migrated { files, bytes }: Migrated) -> String {
     let (place, remark) = match (direction, info.options.ss_keep_local_minutes) {
+        (Direction::ToCold, Some(_)) if files == 0 => (
+            "the cold store",
+            "; files that are newer than SS_KEEPLOCAL, or smaller than tiering.file_bytes_min, stay local",
+        ),
         (Direction::ToCold, Some(_)) => ("the cold store", ""),
         (Direction::ToCold, None) => {
             ("the cold store", "; no file moves, because the database has no SS_KEEPLOCAL")

@@ -189,6 +189,9 @@ impl Engine {
             let policy_note = self.policy_note(&statement);
             let results_notes = match &statement {
                 Statement::DropTables(tables) => self.drop_results_notes(session, cx, tables).await,
+                Statement::AlterTable { name, change, .. } => {
+                    Vec::from_iter(self.lost_column_note(session, cx, name, change))
+                }
                 _ => Vec::new(),
             };
             let mut outcome = match needs_admission(&statement) {

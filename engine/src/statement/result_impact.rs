@@ -1,9 +1,9 @@
-//! The note that names the streams whose results a DELETE or DROP TABLE changes.
+//! The note that names the streams whose results a DELETE or DROP TABLE changes, or that an ALTER TABLE breaks.
 
 use futures::future::BoxFuture;
 use model::stream::Stream;
 use model::{TableKind, TableUid};
-use query::ast::DropTable;
+use query::ast::{AlterTable, DropTable, ObjectName};
 use query::source::Relation;
 
 use crate::engine::Engine;
@@ -86,6 +86,29 @@ impl Engine {
             let changes = self.results_note(session, &|stream| reads(stream) && !loses_source(stream));
             Vec::from_iter(changes.into_iter().chain(failure))
         })
+    }
+
+    /// The note on an ALTER TABLE that is about to take a column from streams. For a super table, the mnode refuses that.
+    pub(super) fn lost_column_note(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        table: &ObjectName,
+        change: &AlterTable,
+    ) -> Option<String> {
+        let (AlterTable::DropColumn(column) | AlterTable::RenameColumn { name: column, .. }) = change else {
+            return None;
+        };
+        let (metadata, database) = (self.cache.metadata(), cx.database_of(table).ok()?);
+        let failing = metadata.streams().map(|stream| &**stream).filter(|stream| {
+            stream.source_database == database
+                && stream.source_table == table.name
+                && stream.source_columns.contains(column)
+        });
+        let names = self.stream_names(session, &Vec::from_iter(failing))?;
+        Some(format!(
+            "these streams and materialized views read {column}, and fail until you create them again: {names}"
+        ))
     }
 
     /// Names the streams that lose source rows, and those that read their targets, at any depth.

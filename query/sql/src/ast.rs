@@ -9,6 +9,7 @@ mod expr;
 mod integration;
 mod kafka;
 mod materialized_view;
+mod mentions;
 mod mqtt;
 mod number_uses;
 mod query;
@@ -41,6 +42,7 @@ pub use integration::{
 };
 pub use kafka::KafkaStatement;
 pub use materialized_view::{CreateMaterializedView, ViewQuery, ViewSelect, ViewTerm};
+pub use mentions::Mentions;
 pub use model::source::PayloadFormat;
 pub use mqtt::{
     CreateMqttDevice, CreateMqttMapping, DeviceToken, GranteeKind, MqttStatement, SessionOwner, ShowMqtt,

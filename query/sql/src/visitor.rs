@@ -73,6 +73,8 @@ pub enum Node<'a> {
     Query(&'a Query),
     /// One definition of a WINDOW clause.
     Window(&'a NamedWindowDefinition),
+    /// An expression with its subqueries.
+    Expr(&'a Expr),
 }
 
 /// Where a walk that rewrites starts.
@@ -93,6 +95,7 @@ pub(crate) fn visit(root: Node<'_>, visitor: &mut dyn Visitor) -> Result<()> {
     let flow = match root {
         Node::Query(query) => ast::Visit::visit(query, visitor),
         Node::Window(window) => ast::Visit::visit(window, visitor),
+        Node::Expr(expr) => ast::Visit::visit(expr, visitor),
     };
     flow.break_value().map_or(Ok(()), Err)
 }

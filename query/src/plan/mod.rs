@@ -36,6 +36,7 @@ mod view;
 mod wide;
 mod window;
 
+pub use compute::function::counter::is_counter;
 pub use compute::session::Session;
 pub use compute::source::{Relations, no_table};
 pub(crate) use delete::delete_of_query;

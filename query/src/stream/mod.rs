@@ -155,6 +155,21 @@ impl StreamPlan {
         self.select.window.as_ref().is_some_and(Window::closes_right)
     }
 
+    /// Whether the window is an INTERVAL of several hours. Those begin at times of UTC in every zone.
+    #[must_use]
+    pub fn has_utc_hours(&self) -> bool {
+        const HOUR_NS: i64 = 3_600_000_000_000;
+        let Some(Window::Interval { interval: sql::ast::WindowDuration::Literal(length), .. }) =
+            &self.select.window
+        else {
+            return false;
+        };
+        length
+            .unit
+            .fixed_ns()
+            .is_some_and(|unit_ns| unit_ns <= HOUR_NS && unit_ns.saturating_mul(length.count) > HOUR_NS)
+    }
+
     /// How source tables relate to the target's child tables.
     #[must_use]
     pub const fn partitioning(&self) -> Partitioning {

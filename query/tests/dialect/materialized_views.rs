@@ -211,3 +211,24 @@ fn what_has_no_exact_translation_is_refused_by_name() {
         }
     }
 }
+
+#[test]
+fn a_key_from_the_time_keeps_a_counters_windows_closed_left() {
+    for (key, closes_right) in
+        [("site", true), ("TO_CHAR(ts, 'hh24') < '14'", false), ("WEEKDAY(_rowts)", false)]
+    {
+        let query =
+            format!("AS SELECT _wstart, INCREASE(b) AS n FROM s PARTITION BY {key} AS k INTERVAL(1d, 6h)");
+        assert_eq!(translated(&store(), &query).unwrap().plan.closes_right(), closes_right, "{key}");
+    }
+}
+
+#[test]
+fn cols_gives_a_column_for_each_output() {
+    let view = |items: &str| {
+        results(translated(&store(), &format!("AS SELECT _wstart, {items} FROM a INTERVAL(1y)")).unwrap())
+    };
+    let found = view("COLS(MAX(x), ts AS at_most, i), COLS(MIN(x), b) AS low");
+    assert_eq!(found, view("COLS(MAX(x), ts) at_most, COLS(MAX(x), i) i, COLS(MIN(x), b) low"));
+    assert_eq!(found[0]["i"], Value::Int(4));
+}

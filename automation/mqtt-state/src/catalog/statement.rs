@@ -5,7 +5,7 @@ use std::sync::Arc;
 use engine::service::api_token;
 use engine::{Outcome, Session, StatementContext};
 use futures::future::BoxFuture;
-use mappings::{check_listener_mapping, check_roles};
+use mappings::{check_listener_mapping, check_roles, template_note};
 use mnode::{Database, MqttAccess, MqttChange, MqttDevice, MqttFormat, MqttGrant, MqttGrantee, MqttMapping};
 use model::{Code, Error, Result};
 use query::ast::{
@@ -43,7 +43,13 @@ impl MqttState {
                     return self.drop_session(if_exists, &client_id, owner).await.map(|()| Outcome::Done);
                 }
                 MqttStatement::DropDevice { if_exists, name } => MqttChange::DropDevice { name, if_exists },
-                MqttStatement::CreateMapping(create) => self.mapping_change(cx, create)?,
+                MqttStatement::CreateMapping(create) => {
+                    let note = template_note(&create.columns).or_else(|| template_note(&create.tags));
+                    self.engine
+                        .change_metadata(session, MetadataChange::Mqtt(self.mapping_change(cx, create)?))
+                        .await?;
+                    return Ok(note.map_or(Outcome::Done, Outcome::Noted));
+                }
                 MqttStatement::DropMapping { if_exists, name } => MqttChange::DropMapping { name, if_exists },
                 MqttStatement::Grant { give, publish, filter, kind, name } => {
                     let access = if publish { MqttAccess::Publish } else { MqttAccess::Subscribe };

@@ -119,3 +119,27 @@ async fn a_view_neither_takes_nor_drops_what_is_not_its_own() {
     let stables = "SELECT stable_name FROM information_schema.ins_stables WHERE db_name = 'd' ORDER BY 1";
     assert_eq!(f.sql(stables).await, ["plain", "s"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_says_if_its_hours_are_those_of_utc() {
+    let f = Fixture::new().await;
+    for (name, window, is_noted) in
+        [("shifts", "8h, 6h", true), ("hours", "1h", false), ("days", "1d, 6h", false)]
+    {
+        let sql = format!(
+            "CREATE MATERIALIZED VIEW {name} WITH (time_zone = 'Europe/Rome') AS SELECT _wstart, SUM(v) AS v FROM s \
+             INTERVAL({window}) WITH NO DATA"
+        );
+        assert_eq!(f.note(&sql).await.unwrap().contains("aligned to UTC"), is_noted, "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn taking_a_column_from_a_normal_table_names_the_views_that_fail() {
+    let f = Fixture::new().await;
+    f.sql("CREATE TABLE docks (ts TIMESTAMP, bikes INT, free INT)").await;
+    f.sql("CREATE MATERIALIZED VIEW peak AS SELECT _wstart, MAX(bikes) AS most FROM docks INTERVAL(1h) WITH NO DATA").await;
+    assert_eq!(f.note("ALTER TABLE docks RENAME COLUMN free TO empty").await, None);
+    let note = f.note("ALTER TABLE docks RENAME COLUMN bikes TO parked").await.unwrap();
+    assert!(note.contains("read bikes") && note.ends_with("d.peak"), "{note}");
+}

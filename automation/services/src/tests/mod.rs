@@ -21,6 +21,7 @@ mod mqtt_large;
 mod mqtt_store;
 mod one_series;
 mod query_alerts;
+mod query_notes;
 mod random;
 mod rejected_values;
 mod resends;

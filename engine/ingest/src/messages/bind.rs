@@ -245,10 +245,14 @@ impl<'a> Binder<'a> {
             }
         }
         let given = time.and_then(|(key, datum, tick)| {
-            tick.unwrap_or_else(|reason| {
+            let (tick, reason) = match tick {
+                Ok(tick) => (tick, tick.and_then(|tick| rules.skipped(datum, tick, precision))),
+                Err(reason) => (None, Some(reason)),
+            };
+            if let Some(reason) = reason {
                 self.rejected.push(table, RejectedValue::of_datum(key, datum, reason));
-                None
-            })
+            }
+            tick
         });
         let tick = given.or_else(|| point.default_ns.map(|ns| precision.ticks_from_ns(ns)));
         Ok((tick.map(|tick| self.check_kept(tick)).transpose()?, stores_ts))

@@ -12,7 +12,8 @@ pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// The error for a malformed message, or for a malformed part of one.
 pub fn bad_payload(detail: impl Display) -> Error {
-    Error::with(Code::MqttPayload, detail).hint("`tidemark manual mqtt-storing` lists the payload formats and types")
+    Error::with(Code::MqttPayload, detail)
+        .hint("`tidemark manual mqtt-storing` lists the payload formats and types")
 }
 
 /// Fails if `count` is above `max`.

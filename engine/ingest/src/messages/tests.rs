@@ -107,6 +107,24 @@ fn a_local_time_that_occurs_twice_is_the_one_nearer_to_the_receive_time() {
 }
 
 #[test]
+fn only_a_local_time_that_the_clocks_skip_gets_a_warning() {
+    let rules = TimeRules::parse(None, Some("Europe/Berlin"), None, Zone::UTC).unwrap();
+    for (text, is_skipped) in [
+        ("2026-03-29T02:30:00", true),
+        ("2026-03-29T01:30:00", false),
+        ("2026-03-29T03:30:00", false),
+        ("2026-03-29T02:30:00+01:00", false),
+        ("2026-10-25T02:30:00", false),
+    ] {
+        let (mut rejected, document) = (binder(false).rejected, json!({"ts": text, "a": 1}));
+        let points = json::telemetry(&document, &mut rejected);
+        let time = &points[0].fields.iter().find(|(key, _)| key == "ts").unwrap().1;
+        let ticks = rules.ticks(time, Precision::Ms, 0).unwrap().unwrap();
+        assert_eq!(rules.skipped(time, ticks, Precision::Ms).is_some(), is_skipped, "{text}");
+    }
+}
+
+#[test]
 fn a_backdated_message_gives_its_time_to_rows_without_one_within_keep() {
     let (mut binder, document) = (binder(false), json!([{"a": 1}, {"ts": 5, "a": 2}]));
     binder.backdate(7_000_000);

@@ -55,6 +55,10 @@ pub fn lookup(name: &str) -> Result<&'static Function> {
             let hint = "this function belongs to standard SQL: run SET sql_dialect = 'standard' first";
             Err(Error::with(Code::FunctionNotExist, name).hint(hint))
         }
+        None if ["year", "month", "day", "hour", "minute", "date_format"].contains(&name) => {
+            Err(Error::with(Code::FunctionNotExist, name)
+                .hint("write TO_CHAR(ts, 'hh24'), or another of its patterns"))
+        }
         None => Err(Error::with(Code::FunctionNotExist, name)),
         Some(Function { kind: Kind::Unsupported(_), .. }) => {
             Err(Error::not_supported(format_args!("function {name}")))

@@ -94,7 +94,7 @@ fn operands(expr: &Expr) -> [Option<&Expr>; 2] {
     }
 }
 
-fn column(expr: &Expr) -> Option<String> {
+pub(super) fn column(expr: &Expr) -> Option<String> {
     if let Expr::Column { name, .. } = expr { Some(name.clone()) } else { None }
 }
 
@@ -103,21 +103,22 @@ fn standard_operands(expr: &sql::Expr) -> [Option<&sql::Expr>; 2] {
     match expr {
         sql::Expr::BinaryOp { left, op: Lt | LtEq | Gt | GtEq, right } => [Some(&**left), Some(&**right)],
         sql::Expr::Between { expr, .. } => [Some(&**expr), None],
-        sql::Expr::Function(function) => [first_argument(function), None],
+        sql::Expr::Function(function) => {
+            [first_argument(function).filter(|_| is_listed(&function.name.to_string())), None]
+        }
         _ => [None, None],
     }
 }
 
-fn first_argument(function: &sql::Function) -> Option<&sql::Expr> {
-    let name = function.name.0.last()?.as_ident()?;
+pub(super) fn first_argument(function: &sql::Function) -> Option<&sql::Expr> {
     let sql::FunctionArguments::List(list) = &function.args else { return None };
     match list.args.first()? {
-        sql::FunctionArg::Unnamed(sql::FunctionArgExpr::Expr(expr)) if is_listed(&name.value) => Some(expr),
+        sql::FunctionArg::Unnamed(sql::FunctionArgExpr::Expr(expr)) => Some(expr),
         _ => None,
     }
 }
 
-fn standard_column(expr: &sql::Expr) -> Option<String> {
+pub(super) fn standard_column(expr: &sql::Expr) -> Option<String> {
     let name = match expr {
         sql::Expr::Identifier(name) => name,
         sql::Expr::CompoundIdentifier(parts) => parts.last()?,

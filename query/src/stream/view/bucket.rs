@@ -12,7 +12,7 @@ use crate::stream::syntax::pseudo;
 
 pub(super) const TIME_BUCKET: &str = "time_bucket";
 pub(super) const USAGE: &str = "write time_bucket('1 hour', ts) or time_bucket('1 day', ts, 'Europe/Berlin'); \
-    for an offset, use a clause such as INTERVAL(1d, 6h)";
+    for an offset, use a clause such as INTERVAL(1d, 6h), and for shifts see `tidemark manual recipes`";
 
 const DAY_NS: i64 = 86_400_000_000_000;
 /// From INTERVAL's 1970-01-01 to `time_bucket`'s Monday 2000-01-03.

@@ -14,7 +14,7 @@ use super::term::{Kind, Term};
 use super::{COUNTER_EVENT, reads_counter, refused};
 
 const ELSEWHERE: &str = "store plain aggregates and compute this when you query the view, or write the view in the \
-    TDengine dialect";
+    TDengine dialect, where TO_CHAR and WEEKDAY give the parts of a time";
 
 /// Translates the expressions over one table.
 pub(super) struct Translator<'a> {

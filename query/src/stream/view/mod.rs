@@ -27,7 +27,7 @@ use sql::parser::parse_create_stream;
 use super::StreamPlan;
 use super::analyze::{analyze, source_table};
 use super::source::Source;
-use super::syntax::is_pseudo;
+use super::syntax::{is_pseudo, pseudo};
 use crate::plan::plan;
 use bucket::Bucket;
 use statement::{Key, Rollup};
@@ -119,6 +119,11 @@ fn translate(
         (None, [bucket]) => (&bucket.window, bucket.zone.unwrap_or(session.zone)),
         _ => return Err(refused("a query without exactly one time_bucket or INTERVAL", ONE_WINDOW)),
     };
+    let time = source.bind(&pseudo("_rowts"))?.expr;
+    let reads_time = |key: &Key| {
+        source.bind(&key.term.expr).is_ok_and(|key| key.expr.column_refs().is_superset(&time.column_refs()))
+    };
+    let closes_right = closes_right(view, select, window, keys.iter().any(reads_time))?;
     let mut rollup = Rollup {
         target: ObjectName::new(Some(database), &view.name.name),
         source: ObjectName::new(Some(&relation.database.name), &select.from.name),
@@ -127,7 +132,7 @@ fn translate(
         values: Vec::new(),
         keys,
         window,
-        closes_right: closes_right(view, select, window)?,
+        closes_right,
     };
     for item in &select.items {
         let is_bucket = Bucket::of(item, &source)?.is_some_and(|bucket| buckets.contains(&bucket));
@@ -167,15 +172,21 @@ fn resolve(key: &ViewTerm, select: &ViewSelect, source: &Source<'_>) -> ViewTerm
     item.unwrap_or(key).clone()
 }
 
-/// A counter's reading at the end of a window tells what was used in that window.
-fn closes_right(view: &CreateMaterializedView, select: &ViewSelect, window: &Window) -> Result<bool> {
+/// A counter's reading at the end of a window tells what was used in that window. But a key that is computed from the
+/// time, such as a shift, gives that reading to the period that begins there, and the window must agree with it.
+fn closes_right(
+    view: &CreateMaterializedView,
+    select: &ViewSelect,
+    window: &Window,
+    has_time_key: bool,
+) -> Result<bool> {
     if window.closes_right() && view.closes_right == Some(false) {
         return Err(Error::with(Code::StreamOptionInvalid, "closed = 'left' with CLOSED RIGHT")
             .hint("remove one of them"));
     }
     let is_call = |part: &Expr| matches!(part, Expr::Function { name, .. } if reads_counter(name));
     let has_counter = select.items.iter().chain(&select.having).any(|term| any(&term.expr, is_call));
-    Ok(view.closes_right.unwrap_or(has_counter || window.closes_right()))
+    Ok(view.closes_right.unwrap_or((has_counter && !has_time_key) || window.closes_right()))
 }
 
 fn reads_counter(function: &str) -> bool {

@@ -11,7 +11,9 @@ use tool_common::output::Format;
 
 /// `tidemark backup`.
 #[derive(Debug, Args)]
-#[command(after_help = "Run it again with the same DEST to add an incremental backup. See `tidemark manual backup`.")]
+#[command(
+    after_help = "Run it again with the same DEST to add an incremental backup. See `tidemark manual backup`."
+)]
 pub struct BackupArgs {
     /// After the backup, remove all but the newest N backups
     #[arg(long, value_name = "N", conflicts_with_all = ["list", "verify"])]

@@ -10,7 +10,8 @@ pub(super) fn read(path: &str, direction: Direction) -> Result<Vec<Value>> {
     let text = text_file::read(path, Code::IntegrationConfig, "check the path after -f")?;
     let name = text_file::name(path);
     let noun = direction.noun();
-    let hint = format!("write a JSON object or an array of them; `tidemark manual {noun}s` lists the members");
+    let hint =
+        format!("write a JSON object or an array of them; `tidemark manual {noun}s` lists the members");
     let invalid =
         |cause: String| Error::with(Code::IntegrationConfig, format!("path={name} {cause}")).hint(&hint);
     let entities =

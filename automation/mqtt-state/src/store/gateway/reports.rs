@@ -79,5 +79,6 @@ fn text(value: &Json) -> Option<&str> {
 }
 
 fn malformed(detail: &str) -> Error {
-    Error::with(Code::MqttPayload, detail).hint("`tidemark manual mqtt-thingsboard` lists the messages of gateways")
+    Error::with(Code::MqttPayload, detail)
+        .hint("`tidemark manual mqtt-thingsboard` lists the messages of gateways")
 }

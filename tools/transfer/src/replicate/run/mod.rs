@@ -339,7 +339,9 @@ impl Replication {
                 Code::ConsumerNotReady,
                 format!("vgroup {} is offline: {}", offline.vgroup, offline.error),
             )
-            .hint("replication needs every vgroup: bring it back online first (see `tidemark manual recovery`)"),
+            .hint(
+                "replication needs every vgroup: bring it back online first (see `tidemark manual recovery`)",
+            ),
             None => {
                 error.hint("run one replicate process per group: stop the other, or choose another --group")
             }
