@@ -1,5 +1,5 @@
 # Alert rules for Tidemark. Scrape every node, with one job for each cluster and a job name that starts with "tidemark".
-# docs/operations.md describes the metrics. Adjust the thresholds for lag and age to your load and WAL retention.
+# docs/monitoring.md describes the metrics. Adjust the thresholds for lag and age to your load and WAL retention.
 groups:
   - name: tidemark-nodes
     rules:
@@ -153,7 +153,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has damaged or unreadable files."
-          description: The console, SHOW VNODES or SHOW SCRUBS names the file. Check the disk. See docs/operations.md.
+          description: The console, SHOW VNODES or SHOW SCRUBS names the file. Check the disk. See docs/monitoring.md.
           runbook: docs/runbook.md#tidemarkdamageddata
 
       # During an outage, a node repeats a request at least every two minutes, plus the time that it takes to fail.
@@ -188,7 +188,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: CHECK DATABASE on {{ $labels.instance }} found replicas with different rows.
-          description: The server's log names the vgroup and the dnode. See docs/operations.md.
+          description: The server's log names the vgroup and the dnode. See docs/monitoring.md.
           runbook: docs/runbook.md#tidemarkreplicasdiffer
 
       - alert: TidemarkWalFsyncFailed

@@ -79,7 +79,7 @@ mod tests {
             let name = path.file_name().unwrap().to_str().unwrap();
             if name.starts_with(['.', '_'])
                 || name.contains("test")
-                || ["target", "manual.rs"].contains(&name)
+                || ["target", "build.rs", "manual.rs"].contains(&name)
             {
                 continue;
             }

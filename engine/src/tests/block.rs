@@ -236,7 +236,9 @@ async fn a_super_table_or_database_is_replaced_only_at_commit() {
 async fn a_column_is_not_dropped_for_a_statement_that_is_refused() {
     let fixture = filled().await;
     fixture.sql("ALTER TABLE t ADD COLUMN w INT").await;
-    for next in ["ALTER TABLE t ADD v integer", "ALTER TABLE t ADD x serial"] {
+    for next in
+        ["ALTER TABLE t ADD v integer", "ALTER TABLE t ADD IF NOT EXISTS v int", "ALTER TABLE t ADD x serial"]
+    {
         let mut block = BlockDrops::default();
         let error =
             run(&fixture, &mut block, &format!("ALTER TABLE t DROP COLUMN v; {next}")).await.unwrap_err();
@@ -255,4 +257,9 @@ async fn a_column_is_not_dropped_for_a_statement_that_is_refused() {
     assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "w", "v"]);
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "v"]);
+
+    let (mut block, cx) = (BlockDrops::default(), fixture.engine.context(Some("d".into()), Zone::UTC));
+    run(&fixture, &mut block, "ALTER TABLE t ADD w int; ALTER TABLE t DROP COLUMN v").await.unwrap();
+    fixture.engine.prepare_in_block(&fixture.root, &cx, &mut block, "SELECT * FROM t").await.unwrap();
+    assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "w"]);
 }

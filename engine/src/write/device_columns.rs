@@ -4,6 +4,8 @@ use model::{ColumnDef, DataType};
 
 /// The last words of names of identifiers, of any numeric type. pandas turns integers with gaps into floats.
 const ID_WORDS: &str = "id uid";
+/// Words that only end like `bikeid`.
+const NO_ID_WORDS: &str = "acid fluid grid humid invalid liquid mid paid solid valid void";
 /// The last words of names of integers that identify a device.
 const DEVICE_WORDS: &str = "address area asset building cell channel circuit customer device floor gateway group host \
     idx inverter key line location machine meter metric module name no node nr num number panel phase plant port probe \
@@ -23,7 +25,9 @@ pub(super) fn may_name_device(columns: &[ColumnDef], position: usize) -> bool {
     let Some([column, later @ ..]) = columns.get(position..) else { return false };
     let word = last_word(&column.name);
     let is_in = |words: &str, word: &str| words.split(' ').any(|known| known == word);
-    let ends_in_id = |stem: &str| column.data_type.is_integer() || is_in(DEVICE_WORDS, stem);
+    let ends_in_id = |stem: &str| {
+        (column.data_type.is_integer() && !is_in(NO_ID_WORDS, &word)) || is_in(DEVICE_WORDS, stem)
+    };
     let is_id = is_in(ID_WORDS, &word) || word.strip_suffix("id").is_some_and(ends_in_id);
     let is_fraction = |other: &ColumnDef| other.data_type.is_numeric() && !other.data_type.is_integer();
     match column.data_type {
@@ -77,7 +81,10 @@ mod tests {
         }
         let integers = [column("boiler", DataType::BigInt), column("strokes", DataType::BigInt)];
         assert_eq!([0, 1].map(|position| may_name_device(&integers, position)), [true, false]);
-        assert!(may_name_device(&[column("bikeid", DataType::Int)], 0));
+        assert_eq!(
+            ["bikeid", "valid"].map(|name| may_name_device(&[column(name, DataType::Int)], 0)),
+            [true, false]
+        );
         assert!(may_name_device(&[float, column("boiler", DataType::BigInt)], 1));
     }
 }

@@ -222,7 +222,7 @@ fn a_file_without_a_device_column_goes_into_a_child_table() {
     let text = "ts,temp,rain\n2026-10-01 00:00,5.5,2\n";
     let (status, said) = import(&server, "f.csv", text, &["--into", "a.`graz.1`"]);
     assert!(status == 0 && !said.contains("created table"), "{said}");
-    assert_eq!(server.sql("SELECT station, temp, rain FROM a.obs").trim(), "station,temp,rain\ngraz,5.5,2");
+    assert_eq!(server.sql("SELECT station, temp, rain FROM a.obs").trim(), "station,temp,rain\r\ngraz,5.5,2");
 }
 
 #[test]
@@ -240,7 +240,10 @@ fn a_later_file_may_lack_a_tag_and_is_told_what_it_overwrites() {
     assert!(said.contains("1 of the first 2 lines overwrite stored values, such as v=55 with 20"), "{said}");
     let counts =
         server.sql("SELECT tbname, node, COUNT(*) AS n FROM a.pm GROUP BY tbname, node ORDER BY tbname");
-    assert_eq!(counts.trim(), "tbname,node,n\npm_s1,esp,2\npm_s2,,1");
+    assert_eq!(counts.trim(), "tbname,node,n\r\npm_s1,esp,2\r\npm_s2,,1");
     let (status, said) = load("2026-10-02 00:00,s1,1\n", "a.pm_s1");
     assert!(status == 1 && said.contains("import into a.pm,"), "{said}");
+    server.sql("CREATE TABLE a.other USING a.pm TAGS ('s1', 'esp2')");
+    let (status, said) = load("2026-10-02 00:00,s1,1\n", "a.pm");
+    assert!(status == 1 && said.contains("several child tables: other, pm_s1"), "{said}");
 }

@@ -298,6 +298,9 @@ async fn late_rows_give_the_alarms_of_the_same_rows_in_order() {
     // Neither its late part nor its live part is long enough.
     write("parts", &[(-60, 5), (-9, 11)]).await;
     write("parts", &[(-29, 5), (-19, 11), (-14, 11)]).await;
+    // An upload that has paused at a spike says nothing about the hours after it.
+    write("paused", &[(-200, 5), (0, 11)]).await;
+    write("paused", &[(-190, 5), (-189, 5), (-188, 11)]).await;
     for table in ["sparse", "sparse2"] {
         write(table, &[(-60, 5), (-1, 5)]).await;
         write(table, &[(-40, 5), (-21, 11)]).await;

@@ -11,7 +11,7 @@ use super::column::Column;
 use super::fractions::Fraction;
 use super::job::Job;
 use super::repeats::RowKey;
-use crate::message::excerpt;
+use crate::message::{bad_line, excerpt, list};
 use crate::parse::local_time::Instant;
 use crate::parse::number::has_leading_zeros;
 use crate::plan::child_name::Naming;
@@ -201,6 +201,17 @@ impl Rules<'_> {
         }
         plan.name.fill(row, &mut self.name);
         let stored = &self.job.children;
+        if plan.lacks_device_tag && plan.name.naming != Naming::Given {
+            let matches = stored.others(plan, "", &tags);
+            if matches.len() > 1 {
+                let what = format!(
+                    "has the tags of several child tables: {}",
+                    list(matches.iter().map(|(name, _)| name), ", ")
+                );
+                return Err(bad_line(self.job.input.file(), row.line, &what)
+                    .hint("add the missing tags to the file, or choose the table with --name"));
+            }
+        }
         if plan.name.naming == Naming::Given || stored.has(plan, &self.name, &tags) {
             return Ok(Child { name: self.name.clone(), tags });
         }

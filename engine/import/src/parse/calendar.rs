@@ -135,7 +135,11 @@ pub fn period_start(text: &str) -> Option<&str> {
             |time| time.clock.offset.is_some(),
         )
     };
-    (is_end && (has_zone(start) || !has_zone(end) || end.ends_with("T)"))).then_some(start)
+    (is_end
+        && (has_zone(start)
+            || !has_zone(end)
+            || ["(CET)", "(CEST)"].iter().any(|label| end.ends_with(label))))
+    .then_some(start)
 }
 
 /// The first two fields of a cell that starts like `25.01.20`.

@@ -27,6 +27,8 @@ pub(super) struct Plan {
     pub tags: Vec<Field>,
     /// The ascending positions of the super table's tags that the file lacks. They are NULL, and not in `tags`.
     pub absent_tags: Vec<usize>,
+    /// Whether one of those may tell devices apart.
+    pub lacks_device_tag: bool,
     /// The position in `values` of the second column of a composite key.
     pub key: Option<usize>,
     pub name: ChildName,
@@ -85,7 +87,8 @@ impl Plan {
         let lacking =
             absent_tags.iter().filter_map(|at| table.tags.get(*at)).filter(|tag| !table.is_hidden(tag));
         let lacking = Vec::from_iter(lacking.map(|tag| &tag.name));
-        if !lacking.is_empty() {
+        let lacks_device_tag = !lacking.is_empty();
+        if lacks_device_tag {
             notes.push(format!(
                 "the file has no {}: its rows go to the child table that has their other tags, or to a new one with NULL",
                 list(lacking, ", ")
@@ -98,7 +101,18 @@ impl Plan {
             ));
         }
         let times = table.times.clone();
-        Ok(Self { time, values, tags, absent_tags, key, name, times, has_repeated_hour, notes })
+        Ok(Self {
+            time,
+            values,
+            tags,
+            absent_tags,
+            lacks_device_tag,
+            key,
+            name,
+            times,
+            has_repeated_hour,
+            notes,
+        })
     }
 
     /// Those of a child's `tags` that come from the file, with their fields.

@@ -3,10 +3,11 @@
 //! The values are not copied. This catches the ORMs that drop a column and add it again because the catalog spells its type
 //! differently, which would erase it at each start.
 
+use futures::future::BoxFuture;
 use model::{ColumnDef, Error, Result};
-use query::ast::{AlterTable, Statement};
+use query::ast::{AlterTable, ColumnSpec, Statement};
 
-use super::{BlockDrops, Kind, Object, Step};
+use super::{BlockDrops, Kind, Object, Step, first_word};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
@@ -22,18 +23,21 @@ pub(super) struct ColumnDrop {
 impl BlockDrops {
     /// Refuses to add a column whose DROP is pending, with the type that it has.
     pub(super) fn check_added_again(&self, cx: &StatementContext, next: &Statement) -> Result<()> {
-        let Statement::AlterTable { name, change: AlterTable::AddColumn(added), .. } = next else {
-            return Ok(());
+        let Statement::AlterTable { name, change, .. } = next else { return Ok(()) };
+        let columns = match change {
+            AlterTable::AddColumn(column) => std::slice::from_ref(column),
+            AlterTable::AddColumns { columns, .. } => columns,
+            _ => return Ok(()),
         };
         let table = Object::new(Kind::Table, cx.database_of(name)?, &name.name);
-        let is_same = |step: &Step| {
-            matches!(step, Step::DropColumn(dropped) if dropped.statement.is_some()
-                && dropped.table == table
-                && (&dropped.column.name, dropped.column.data_type) == (&added.name, added.data_type))
+        let is_dropped = |added: &&ColumnSpec| {
+            self.0.iter().any(|step| {
+                matches!(step, Step::DropColumn(dropped) if dropped.statement.is_some()
+                    && dropped.table == table
+                    && (&dropped.column.name, dropped.column.data_type) == (&added.name, added.data_type))
+            })
         };
-        if !self.0.iter().any(is_same) {
-            return Ok(());
-        }
+        let Some(added) = columns.iter().find(is_dropped) else { return Ok(()) };
         Err(Error::not_supported(format_args!("dropping {} and adding it with the same type", added.name)).hint(
             "that erases its values; declare text and JSON columns as varchar in your ORM, or COMMIT right after the DROP",
         ))
@@ -41,6 +45,26 @@ impl BlockDrops {
 }
 
 impl Engine {
+    /// Call this before a block prepares `sql`, so that it is described as it will run. Returns warnings.
+    ///
+    /// # Errors
+    /// Those of a pending DROP COLUMN.
+    #[inline(never)]
+    pub fn prepare_in_block<'a>(
+        &'a self,
+        session: &'a Session,
+        cx: &'a StatementContext,
+        block: &'a mut BlockDrops,
+        sql: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            if block.0.is_empty() || first_word(sql, cx) == "ALTER" {
+                return Ok(Vec::new());
+            }
+            self.drop_pending_columns(session, block).await
+        })
+    }
+
     /// `None` unless `statement` drops a column that it may drop.
     pub(super) async fn column_drop(
         &self,

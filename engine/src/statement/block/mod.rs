@@ -242,7 +242,7 @@ impl Engine {
                 block.0.push(Step::DropColumn(Box::new(dropped)));
                 return Ok(Admission {
                     deferred: Some(Outcome::Noted(NEEDS_COMMIT.to_owned())),
-                    is_undoable: false,
+                    is_undoable: true,
                     warnings,
                 });
             }

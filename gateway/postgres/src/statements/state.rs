@@ -177,6 +177,9 @@ impl State {
         self.control.admit(&statement)?;
         let (target, columns) = match statement.passed_on(sql) {
             Some(sql) => {
+                let cx = self.context();
+                let warnings = self.engine.prepare_in_block(&self.session, &cx, &mut self.drops, sql).await?;
+                self.control.warn_of_tables(warnings);
                 self.prepare_target(sql, declared).await.map(|(target, columns)| (Some(target), columns))?
             }
             None => (None, None),

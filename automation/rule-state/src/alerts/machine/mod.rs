@@ -210,8 +210,8 @@ impl Machine {
         if let Phase::Waiting { ticks, .. } = self.tables.get(name)?.phase { Some(ticks) } else { None }
     }
 
-    /// Moves the start of a wait that began within `held` to the start of that. With `raised_by`, a table whose last reading
-    /// has only kept that alarm gets such a wait too. Returns whether it has changed.
+    /// Moves the start of a wait that began within `held` to the start of that. With `raised_by`, a table without an alarm
+    /// gets such a wait in any case, because its readings may only have kept that alarm. Returns whether it has changed.
     pub fn backdate(&mut self, name: &str, held: RangeInclusive<i64>, raised_by: Option<&str>) -> bool {
         let Some(table) = self.tables.get_mut(name) else { return false };
         let (start, to_ns) =
@@ -220,9 +220,7 @@ impl Machine {
             (Phase::Waiting { since_ns, ticks, values }, _) if held.contains(ticks) => {
                 (since_ns.saturating_sub(to_ns(ticks.saturating_sub(start))), raised_by.unwrap_or(values))
             }
-            (Phase::Normal, Some(values))
-                if table.alarm.is_none() && table.newest_ticks == Some(*held.end()) =>
-            {
+            (Phase::Normal | Phase::Waiting { .. }, Some(values)) if table.alarm.is_none() => {
                 (to_ns(start), values)
             }
             _ => return false,
