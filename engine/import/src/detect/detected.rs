@@ -1,5 +1,6 @@
 //! The result of detection: the role of each column.
 
+use super::names;
 use super::profile::Profile;
 use crate::read::Input;
 
@@ -15,4 +16,12 @@ pub(crate) struct Detected {
     pub tags: Vec<usize>,
     /// The remaining columns that hold data.
     pub values: Vec<usize>,
+}
+
+impl Detected {
+    /// Whether neither a column of the file nor a tag that a plan has renamed is called `name`.
+    pub fn lacks(&self, name: &str) -> bool {
+        let tags = Vec::from_iter(self.tags.iter().map(|tag| names::label(&self.input, *tag)));
+        [&self.input.names, &tags].iter().all(|known| names::position(known.iter(), name).is_none())
+    }
 }

@@ -60,10 +60,8 @@ impl ChildName {
             Some(time) if time.name == ingest::POINT_TIME => Naming::Points,
             _ => Naming::Tags,
         };
-        let labels = Vec::from_iter(detected.tags.iter().map(|tag| names::label(input, *tag)));
         let omitted = table.tags.iter().enumerate().filter(|(_, tag)| {
-            (is_server_tag(&tag.name) || !table.is_hidden(tag))
-                && names::position(input.names.iter().chain(&labels), &tag.name).is_none()
+            (is_server_tag(&tag.name) || !table.is_hidden(tag)) && detected.lacks(&tag.name)
         });
         let omitted_tags = omitted.map(|(at, _)| at).collect();
         let unescapes_formulas = input.escapes_formulas() && !args.raw_text;

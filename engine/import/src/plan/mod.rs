@@ -163,7 +163,7 @@ fn tags(readings: &Readings<'_>, table: &Table) -> Result<(Vec<Field>, Vec<usize
     };
     let (mut fields, mut absent) = (Vec::<Field>::new(), Vec::new());
     for (at, tag) in table.tags.iter().enumerate() {
-        if names::position(detected.input.names.iter().chain(&labels), &tag.name).is_none() {
+        if detected.lacks(&tag.name) {
             absent.push(at);
         } else {
             fields.push(field(tag)?);
