@@ -31,8 +31,8 @@ fn run_examples(mut store: Store) {
     for entry in std::fs::read_dir(format!("{DOCS}/sql")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        // Only the engine runs INSERT .. SELECT and ALTER. `tests/it/sql_cases/examples.rs` runs all pages on a server.
-        if ["insert-from.md", "column-types.md"].contains(&name) {
+        // Only the engine runs INSERT .. SELECT, SHOW and DDL. `tests/it/sql_cases/examples.rs` runs all pages on a server.
+        if ["insert-from.md", "column-types.md", "show.md", "unsupported.md"].contains(&name) {
             continue;
         }
         store.dialect =
