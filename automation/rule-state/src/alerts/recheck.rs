@@ -75,7 +75,7 @@ impl Rechecks {
             work: 0,
             reached: i64::MIN,
             active: None,
-            is_complete: false,
+            unfilled: 0,
         };
         let (mut found, mut deferred) = (Vec::new(), Vec::new());
         while scan.work < STEP_ROWS
@@ -123,8 +123,8 @@ struct Scan {
     reached: i64,
     /// The raise of the alarm that was active there.
     active: Option<Transition>,
-    /// Whether no rows are missing after its late ones.
-    is_complete: bool,
+    /// The gap after its late rows, if rows may be missing in it.
+    unfilled: i64,
 }
 
 impl Scan {
@@ -135,7 +135,7 @@ impl Scan {
             None => (self.replay.evaluator.waits_since(table)?, None),
         };
         // A gap that may yet be filled does not count toward FOR.
-        let is_certain = self.is_complete
+        let is_certain = self.unfilled == 0
             || self.active.as_ref().is_some_and(|raise| self.replay.ticks(raise.time_ms) <= range.last);
         (is_certain && self.reached >= range.newest && start <= range.last).then(|| EarlierStart {
             table: Arc::clone(table),
@@ -196,9 +196,9 @@ impl Scan {
                 }
             }
         }
-        self.is_complete = gap.is_usual();
+        self.unfilled = gap.unfilled();
         self.active = changes.iter().rev().take_while(|change| change.start_ms.is_some()).last().cloned();
-        Ok((self.replay.excursions(range, changes, self.reached, self.is_complete), rest))
+        Ok((self.replay.excursions(range, changes, self.reached, self.unfilled), rest))
     }
 
     /// The queries for the earlier value of each column, and then for the rows. Each selects the time and the listed columns.

@@ -44,12 +44,11 @@ impl Gap {
         }
     }
 
-    /// Whether it is about as long as the interval before, so that no further row is to come in it.
-    pub fn is_usual(&self) -> bool {
-        self.previous.zip(self.next).is_some_and(|(previous, next)| {
-            let interval = self.last.abs_diff(previous);
-            next.abs_diff(self.last) <= interval.saturating_add(interval / 2)
-        })
+    /// Its length if further rows may come in it, or 0 if it is about as long as the interval before.
+    pub fn unfilled(&self) -> i64 {
+        let interval = self.previous.map_or(0, |previous| self.last.saturating_sub(previous));
+        let length = self.next.map_or(0, |next| next.saturating_sub(self.last));
+        if length <= interval.saturating_add(interval / 2) { 0 } else { length }
     }
 }
 
@@ -93,17 +92,18 @@ impl Replay {
     }
 
     /// The alarms that last into `range`, from all `changes` of its table up to the timestamp `reached`.
-    /// `is_complete` says that no rows are missing after the late ones.
+    /// `unfilled` is from [`Gap::unfilled`].
     pub fn excursions(
         &self,
         range: &LateRange,
         changes: Vec<Transition>,
         reached: i64,
-        is_complete: bool,
+        unfilled: i64,
     ) -> Vec<Excursion> {
         let precision = self.precision();
-        let [first_ms, last_ms, reached_ms] = [range.first, range.last.min(reached), reached]
-            .map(|ticks| precision.convert(ticks, Precision::Ms));
+        let [first_ms, last_ms, reached_ms, unfilled_ms] =
+            [range.first, range.last.min(reached), reached, unfilled]
+                .map(|ticks| precision.convert(ticks, Precision::Ms));
         let (mut changes, mut found) = (changes.into_iter().peekable(), Vec::new());
         while let Some(raise) = changes.next() {
             let Some(start_ms) = raise.start_ms else { continue };
@@ -112,11 +112,12 @@ impl Replay {
             let clear = changes.next();
             let end_ms = clear.as_ref().map_or(reached_ms, |clear| clear.time_ms);
             // A gap after the late rows that may yet be filled does not count toward FOR.
-            let known_ms = if is_complete { end_ms } else { last_ms }.max(raise.time_ms);
+            let unknown_ms = if end_ms > last_ms { unfilled_ms } else { 0 };
             if start_ms <= last_ms
                 && end_ms >= first_ms
-                && known_ms.saturating_sub(start_ms) >= self.duration_ms()
+                && end_ms.saturating_sub(start_ms).saturating_sub(unknown_ms) >= self.duration_ms()
             {
+                let known_ms = if unknown_ms == 0 { end_ms } else { last_ms }.max(raise.time_ms);
                 let clear = clear.filter(|_| end_ms <= known_ms).unwrap_or_else(|| Transition {
                     start_ms: None,
                     values: String::new(),
