@@ -466,17 +466,19 @@ impl<'a> Scan<'a> {
         let duration =
             self.sql.get(self.at..end).and_then(DurationLiteral::parse).filter(|d| !d.is_calendar());
         self.at = end;
-        match duration {
-            Some(duration) if !matches!(self.next_byte(), Some(b'+' | b'-')) => {
-                let count = if negative { -duration.count } else { duration.count };
-                Ok(DurationLiteral { count, unit: duration.unit })
-            }
-            _ if span.quoted => {
-                let text = format!("syntax error near '{}' (invalid timestamp)", self.slice(text));
-                Err(Error::text(Code::InsertSyntax, text).at(self.place(span.start)))
-            }
-            _ => Err(self.error_at(span.start, "invalid timestamp")),
+        if let Some(duration) = duration
+            && !matches!(self.next_byte(), Some(b'+' | b'-'))
+        {
+            let count = if negative { -duration.count } else { duration.count };
+            return Ok(DurationLiteral { count, unit: duration.unit });
         }
+        let error = if span.quoted {
+            let text = format!("syntax error near '{}' (invalid timestamp)", self.slice(text));
+            Error::text(Code::InsertSyntax, text).at(self.place(span.start))
+        } else {
+            self.error_at(span.start, "invalid timestamp")
+        };
+        Err(error.hint("add or subtract one duration, in weeks or a shorter unit, as in NOW - 36h"))
     }
 }
 

@@ -95,6 +95,15 @@ fn values_are_refused_where_they_stand() {
 }
 
 #[test]
+fn a_refused_shift_of_a_time_says_what_works() {
+    for time in ["NOW - 26d + 1h", "'2024-01-01' + 1n", "NOW - 5"] {
+        let sql = format!("INSERT INTO t (ts,i) VALUES ({time},1)");
+        let error = parse_insert(&sql, &context(), &mut Fake::new(Precision::Ms, 1)).unwrap_err();
+        assert!(error.help().contains("one duration"), "{time}: {}", error.help());
+    }
+}
+
+#[test]
 fn tags_are_checked_even_where_the_child_exists() {
     for (sql, code, message) in [
         (
