@@ -258,7 +258,7 @@ impl Oracle {
         self.logs.get(&vgroup).map_or(0, |log| log.first)
     }
 
-    fn is_dropping(&self, partition: Partition) -> bool {
+    pub fn is_dropping(&self, partition: Partition) -> bool {
         self.dropping.contains(&(partition.topic, partition.group))
     }
 

@@ -161,6 +161,10 @@ impl Tap {
         if let Some((topic, vgroup, read)) = read_of(event)
             && let Some(partition) = self.partition(topic, vgroup)
         {
+            // A drop that ends in the background must be noted before the new group processes anything.
+            if self.world.oracle.lock().is_dropping(partition) {
+                self.world.observe(&self.server, partition).await;
+            }
             self.world.until_writes_are_noted().await;
             self.world.note(format!("{} is sent {read:?} of {partition}", self.member));
             self.world.oracle.lock().note_read(self.member, partition, &read);
