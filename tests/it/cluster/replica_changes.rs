@@ -11,12 +11,6 @@ use crate::support::{Cluster, query, wait_for};
 
 const FULL_TIME: Duration = Duration::from_secs(5);
 
-/// Starts the statement, and does not wait for its answer.
-async fn start(cluster: &Cluster, through: u32, sql: String) {
-    let connection = cluster.connect_to(through).await;
-    tokio::spawn(async move { eprintln!("{sql}: {:?}", connection.sql(&sql).await.map(drop)) });
-}
-
 /// `victim` is cut off, and the statements go to `other`. The caller waits for the last moves.
 pub(super) async fn change_replica(cluster: &mut Cluster, victim: u32, other: u32, rng: &mut StdRng) {
     let connection = cluster.connect_to(other).await;
@@ -27,7 +21,8 @@ pub(super) async fn change_replica(cluster: &mut Cluster, victim: u32, other: u3
     let vgroup = vgroups[rng.random_range(0..vgroups.len())];
     let (full_at, delay_ms) = (if rng.random() { 1 } else { 3 }, rng.random_range(0..600));
 
-    start(cluster, other, format!("REDISTRIBUTE VGROUP {vgroup}{target}")).await;
+    let (mover, sql) = (cluster.connect_to(other).await, format!("REDISTRIBUTE VGROUP {vgroup}{target}"));
+    tokio::spawn(async move { eprintln!("{sql}: {:?}", mover.sql(&sql).await.map(drop)) });
     sleep(Duration::from_millis(rng.random_range(0..400))).await;
     cluster.isolate(victim);
     sleep(Duration::from_millis(rng.random_range(500..4_000))).await;
@@ -39,9 +34,9 @@ pub(super) async fn change_replica(cluster: &mut Cluster, victim: u32, other: u3
         let current = format!(
             "SELECT name FROM information_schema.ins_databases WHERE name = 'd' AND `replica` = {count}"
         );
-        // It is refused while replicas move.
+        // It is refused while replicas move. An attempt that had no answer yet could undo the next change.
         let is_set = || async {
-            start(cluster, other, sql.clone()).await;
+            eprintln!("{sql}: {:?}", connection.sql(&sql).await.map(drop));
             sleep(Duration::from_millis(200)).await;
             !query(connection, &current).await.is_empty()
         };
