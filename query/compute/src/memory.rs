@@ -77,6 +77,13 @@ impl QueryMemory {
         QueryPool::of(&self.0).map_or(bytes <= bytes_max, |pool| pool.admit_to_cache(bytes, bytes_max))
     }
 
+    /// Whether all queries hold less than half of the budget, apart from what they can spill. Memory that only saves time
+    /// is taken only then, so that a scan that starts later gets its first batch.
+    #[must_use]
+    pub fn is_half_free(&self) -> bool {
+        self.budget().is_none_or(|budget| budget.is_half_free())
+    }
+
     fn budget(&self) -> Option<&Arc<Budget>> {
         self.0.downcast_ref::<QueryPool>().map(QueryPool::budget)
     }

@@ -187,6 +187,11 @@ impl Budget {
         self.used.lock().bytes
     }
 
+    pub(super) fn is_half_free(&self) -> bool {
+        let used = self.used.lock();
+        used.bytes.saturating_sub(used.spillable_bytes) < self.bytes / 2
+    }
+
     #[expect(clippy::cast_precision_loss, reason = "a gauge is a float")]
     fn show(&self, used: &Used) {
         self.gauge.set(used.bytes as f64);

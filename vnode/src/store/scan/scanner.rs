@@ -253,11 +253,11 @@ impl Scan {
         Ok(())
     }
 
-    /// Reserves memory for a prefetched batch until it is consumed. Returns `None` if the pool is full: the scan must
+    /// Reserves memory for a prefetched batch until it is consumed. Returns `None` if memory is short: the scan must
     /// then pause, and the batch is covered by [`Self::reserve_first`].
     pub(super) fn reserve(&mut self, bytes: usize) -> Result<Option<Reservation>> {
         self.reserve_first(|| bytes)?;
-        Ok(self.held.another(bytes).ok())
+        Ok(self.plan.memory.is_half_free().then(|| self.held.another(bytes).ok()).flatten())
     }
 
     /// Grows the reservation for the inputs' decoded rows. It can fail only before the first batch.

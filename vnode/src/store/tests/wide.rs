@@ -3,6 +3,8 @@
 use datafusion::execution::memory_pool::GreedyMemoryPool;
 use futures::StreamExt as _;
 use proto::size::batch_bytes;
+use query::memory::{Budget, SpillSettings};
+use query::source::TopN;
 
 use super::*;
 use crate::store::scan::{BATCH_BYTES, BATCH_ROWS};
@@ -105,6 +107,35 @@ async fn a_scan_under_way_goes_on_when_the_budget_is_full() {
             while others.grow(1 << 10).is_ok() {}
         }
         assert_eq!(rows, ROWS, "{name}");
+    }
+}
+
+/// It neither prefetches nor keeps the best keys of a sort. The other half is for a scan that starts later.
+#[tokio::test]
+async fn a_scan_takes_only_what_it_needs_once_half_of_the_budget_is_used() {
+    const HALF_BYTES: usize = 16 * BATCH_BYTES;
+    let [_, _, (_, fixture)] = fixtures();
+    for is_sorted in [false, true] {
+        let budget = Budget::new(2 * HALF_BYTES, SpillSettings::default());
+        let mut plan = fixture.plan(&[fixture.catalogue.id("s")]);
+        plan.memory = QueryMemory::new(budget.query());
+        plan.top = is_sorted.then(|| TopN {
+            column: plan.output.fields().len() - 1,
+            descending: true,
+            nulls_first: false,
+            rows: ROWS,
+            with_ties: true,
+            not_null: Vec::new(),
+        });
+        let others = plan.memory.reservation("others");
+        others.grow(HALF_BYTES).unwrap();
+        let (mut stream, mut rows) = (fixture.store.snapshot().scan_without_blocking(plan), 0);
+        while let Some(batch) = stream.next().await {
+            rows += batch.unwrap().num_rows();
+            let held_bytes = budget.used_bytes() - HALF_BYTES;
+            assert!(held_bytes < 5 * BATCH_BYTES / 2, "is_sorted={is_sorted}: {held_bytes}");
+        }
+        assert_eq!(rows, ROWS);
     }
 }
 

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{Operator, ident, lit};
 use model::{ColumnId, Error, Result, invariant};
 use query::expr::{binary, physical_expr};
 use query::float_order;
-use query::memory::Reservation;
+use query::memory::{QueryMemory, Reservation, SCAN_ROWS};
 use query::source::{RowFilter, TimeRange, TopN};
 
 use super::keys::{Rank, key_of};
@@ -34,6 +34,7 @@ pub(super) struct Bound {
     pending: usize,
     /// `None` until there were N rows.
     worst: Option<Worst>,
+    memory: QueryMemory,
     held: Reservation,
 }
 
@@ -47,8 +48,9 @@ struct Worst {
 }
 
 impl Bound {
-    pub(super) fn new(top: TopN, held: Reservation) -> Self {
-        Self { top, keys: Vec::new(), pending: 0, worst: None, held }
+    pub(super) fn new(top: TopN, memory: QueryMemory) -> Self {
+        let held = memory.reservation(SCAN_ROWS);
+        Self { top, keys: Vec::new(), pending: 0, worst: None, memory, held }
     }
 
     pub(super) fn order(&self) -> SortOptions {
@@ -170,9 +172,10 @@ impl Bound {
             let all = UInt64Array::from_iter_values(0..keys.len() as u64);
             self.keys.push(take(&keys, &all, None)?);
         }
-        if self.held.resize(self.keys.iter().map(|keys| keys.get_array_memory_size()).sum()).is_err() {
+        let bytes = self.keys.iter().map(|keys| keys.get_array_memory_size()).sum();
+        if !self.memory.is_half_free() || self.held.resize(bytes).is_err() {
             // Forgetting keys only delays the next update.
-            (self.keys, self.pending) = (Vec::new(), 0);
+            (self.keys, self.pending, self.held) = (Vec::new(), 0, self.memory.reservation(SCAN_ROWS));
         }
         Ok(is_due)
     }

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 
 use arrow_array::RecordBatch;
 use model::{ColumnId, Result};
-use query::memory::SCAN_ROWS;
 use query::source::{BlockSum, RowFilter, ScanOrder, TimeRange};
 
 use super::bound::Bound;
@@ -53,7 +52,7 @@ impl TopNScan {
         Some(Self {
             key: SortKey::of(plan, top.column)?,
             slice_rows: (top.rows as u64).saturating_mul(2).max(SLICE_ROWS_MIN),
-            bound: Bound::new(top, plan.memory.reservation(SCAN_ROWS)),
+            bound: Bound::new(top, plan.memory.clone()),
             pieces: Pieces::default(),
             deferred: VecDeque::new(),
             remote_groups: 0,
