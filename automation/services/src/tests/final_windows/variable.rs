@@ -46,9 +46,15 @@ async fn overlapping_sessions_of_shared_partitions_have_their_own_horizons() {
     m.write("c", &Vec::from_iter((-20..-2).map(|day| (day, 2, 1_000)))).await;
     m.expire("STABLE raw.m", -5).await;
 
-    // Only the session of `c` is cut, at the start of the one that `b` still has.
+    // Without a stream, the expired rows of `b` could be deleted at any moment.
+    let query = "SELECT _wstart, SUM(v) FROM raw.m PARTITION BY k SESSION(ts, 30h)";
+    m.f.sql(&format!("CREATE STREAM hold TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1 INTO h AS {query}"))
+        .await;
     m.f.sql("DROP STREAM st").await;
     m.create("", "SUM(v)", "PARTITION BY k SESSION(ts, 30h)").await;
+    m.f.sql("DROP STREAM hold").await;
+
+    // Only the session of `c` is cut, at the start of the one that `b` still has.
     m.write("b", &[(-2, 1, 100)]).await;
     assert_eq!(m.run().await, "3:12000 1:15 2:700 3:6000 1:16");
 }
