@@ -53,8 +53,8 @@ impl Store {
         let s3 = running.upgrade().unwrap_or_else(|| {
             let s3 = start();
             s3.python("s3.create_bucket(Bucket='cold')");
-            // SeaweedFS listens long before it can store an object.
-            s3.python("s3.put_object(Bucket='cold', Key='ready', Body=b'ready' * 1000)");
+            // SeaweedFS stalls uploads while it creates its volumes, but may accept the first one at once.
+            s3.python("for _ in range(3): s3.put_object(Bucket='cold', Key='ready', Body=b'ready' * 1000)");
             Arc::new(s3)
         });
         *running = Arc::downgrade(&s3);
