@@ -352,7 +352,13 @@ async fn writers_keep_a_table_that_was_named_after_their_tags_when_it_gets_furth
 
 #[tokio::test]
 async fn a_mapping_updates_the_tags_of_an_imported_table_or_reports_that_it_leaves_it() {
-    let payloads = [r#"{"v":1}"#, r#"{"v":2,"store":"north"}"#, r#"{"v":3}"#, r#"{"v":4,"store":"south"}"#];
+    // Times of arrival could be equal in the two tables, and joining them would then overwrite a row.
+    let payloads = [
+        r#"{"ts":1700000000001,"v":1}"#,
+        r#"{"ts":1700000000002,"v":2,"store":"north"}"#,
+        r#"{"ts":1700000000003,"v":3}"#,
+        r#"{"ts":1700000000004,"v":4,"store":"south"}"#,
+    ];
     for (options, payloads, counts) in [
         ("WITH ('updateTags' = 'true')", &payloads[..], &["m_house|5"][..]),
         ("", &payloads[..], &["house|1", "m_house|4"][..]),
