@@ -96,10 +96,11 @@ class Ports:
         shell.stdin.write(f"{sql};\nSELECT 1 AS {END};\n")
         while (line := shell.stdout.readline()) != END + "\n":
             assert line, f"the shell has ended: {lines}"
-            lines.append(line)
+            # The line number depends on the earlier statements of this shell.
+            lines.append(re.sub(r"stdin, line \d+", "stdin", line))
         shell.stdout.readline()
         if errors := [line for line in lines if line.startswith("error[")]:
-            return Answer(error=re.sub(r"stdin, line \d+", "stdin", "".join(errors)), details="".join(lines[:-1]))
+            return Answer(error="".join(errors), details="".join(lines[:-1]))
         notes = [line for line in lines if line.startswith(("note: ", "warning: "))]
         columns, *rows = [*csv.reader(line for line in lines if line not in notes)] or [[]]
         # A single NULL is an empty line.
