@@ -145,6 +145,7 @@ impl Machine {
             }
         } else if !holds {
             let end_ms = table.detail.start_ms.map_or(time_ms, |start_ms| start_ms.max(time_ms));
+            table.clear_ticks = Some(row.ticks);
             phases.enter(table, Phase::Normal);
             if is_new && table.alarm.is_some() {
                 phases.change(table, change(None, end_ms), row.received_ns);
@@ -211,7 +212,8 @@ impl Machine {
     }
 
     /// Moves the start of a wait that began within `held` to the start of that. With `raised_by`, a table without an alarm
-    /// gets such a wait in any case, because its readings may only have kept that alarm. Returns whether it has changed.
+    /// gets such a wait too, because its readings may only have kept that alarm, unless one after `held` has ended it.
+    /// Returns whether it has changed.
     pub fn backdate(&mut self, name: &str, held: RangeInclusive<i64>, raised_by: Option<&str>) -> bool {
         let Some(table) = self.tables.get_mut(name) else { return false };
         let (start, to_ns) =
@@ -220,7 +222,9 @@ impl Machine {
             (Phase::Waiting { since_ns, ticks, values }, _) if held.contains(ticks) => {
                 (since_ns.saturating_sub(to_ns(ticks.saturating_sub(start))), raised_by.unwrap_or(values))
             }
-            (Phase::Normal | Phase::Waiting { .. }, Some(values)) if table.alarm.is_none() => {
+            (Phase::Normal | Phase::Waiting { .. }, Some(values))
+                if table.alarm.is_none() && table.clear_ticks <= Some(*held.end()) =>
+            {
                 (to_ns(start), values)
             }
             _ => return false,

@@ -45,6 +45,9 @@ pub(in crate::alerts) struct Table {
     /// Whether only history has raised that alarm.
     #[serde(skip)]
     pub(super) is_history: bool,
+    /// The time of its last reading that would clear an alarm.
+    #[serde(skip)]
+    pub(super) clear_ticks: Option<i64>,
     #[serde(skip)]
     pub(super) last_alarm: Option<LastAlarm>,
     /// Its entry among the timers, which may precede the deadline.

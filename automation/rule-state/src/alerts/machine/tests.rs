@@ -84,6 +84,19 @@ fn a_new_excursion_waits_again_once_a_user_has_cleared_the_alarm_that_was_kept()
 }
 
 #[test]
+fn late_rows_raise_no_alarm_that_a_later_reading_has_ended() {
+    for (later, expected) in [(Verdict::Keep, "+"), (Verdict::Clear, "")] {
+        let mut d = Driver::new(false, 10);
+        assert_eq!([d.read(0, 0, false), d.read(50, 50, true)], ["", ""]);
+        // This reading comes while the stored rows up to second 50 are checked.
+        let row = d.row(51, 51);
+        d.machine.read(row, later, &String::new);
+        d.machine.backdate("t", 20_000..=50_000, Some(""));
+        assert_eq!(d.fire_timers(55), expected, "{later:?}");
+    }
+}
+
+#[test]
 fn the_first_live_reading_raises_a_historical_alarm_again() {
     let mut d = Driver::new(false, 0);
     assert_eq!([1, 2, 5_000, 5_001].map(|ts| d.read(ts, 5_001, true)), ["+", "", "+", ""]);
