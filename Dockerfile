@@ -1,5 +1,5 @@
 # docs/install.md shows how to build and run this image.
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends libssl-dev pkg-config python3
 WORKDIR /src
 COPY . .

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests kill servers, whose children an init process must reap. Chromium needs the shared memory.
       # The tests of full disks make namespaces, which an unprivileged container may not.
       options: --init --shm-size 1g --privileged
@@ -34,6 +34,9 @@ jobs:
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           mkdir target
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # Keeps the compiled dependencies in target, where .ci/run uses them.
       - uses: Swatinem/rust-cache@v2
         with:
@@ -44,7 +47,7 @@ jobs:
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v6
         with:
@@ -54,7 +57,7 @@ jobs:
   extended-build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v6
         with:

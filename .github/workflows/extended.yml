@@ -23,7 +23,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Some tests make user and network namespaces, which an unprivileged container may not.
       options: --init --shm-size 1g --privileged
     steps:
@@ -38,6 +38,9 @@ jobs:
           apt-get install --yes --no-install-recommends default-jdk-headless dpkg-dev iproute2 libssl-dev pkg-config \
             python3-pip python3-venv systemd
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

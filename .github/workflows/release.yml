@@ -49,7 +49,7 @@ jobs:
     timeout-minutes: 180
     # The binary needs a glibc as new as the one in this image, which docs/install.md states.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     steps:
       - uses: actions/checkout@v6

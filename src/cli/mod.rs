@@ -135,7 +135,6 @@ fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
 }
 
 /// Runs the command that the process was started with.
-#[must_use]
 pub fn main() -> ExitCode {
     executor::serve_if_script_process(None);
     let cli = match parse(std::env::args_os()) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use model::{Backoff, Code, Error, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);

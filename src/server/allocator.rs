@@ -2,24 +2,31 @@
 
 #![expect(unsafe_code, reason = "the mimalloc crate does not wrap these calls")]
 
-use std::ffi::c_int;
+use std::ffi::c_long;
 use std::time::Duration;
+
+use libmimalloc_sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default};
 
 /// mimalloc keeps freed pages for a while in each thread, about 50 MiB during a large sort. With a query budget up to
 /// this, the process would grow by more than twice the budget.
 const SMALL_BUDGET_BYTES: usize = 128 << 20;
-/// `mi_option_purge_delay` in mimalloc.h. The Rust bindings do not name it.
-const PURGE_DELAY: c_int = 15;
+/// By default mimalloc keeps freed memory for seconds, in which a burst of queries can free several times their budget.
+const PURGE_DELAY_MS: c_long = 10;
+/// Multiplies that delay for the arenas that threads share.
+const ARENA_DELAY_FACTOR: c_long = 10;
 const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// With a small budget, returns freed memory to the system at once, which costs page faults. It must be called before
 /// the process starts a second thread.
 pub(super) fn configure(query_memory_bytes: usize) {
     node::set_memory_release(release_freed);
-    if query_memory_bytes <= SMALL_BUDGET_BYTES {
+    let delay_ms = if query_memory_bytes <= SMALL_BUDGET_BYTES { 0 } else { PURGE_DELAY_MS };
+    for (option, value) in
+        [(mi_option_purge_delay, delay_ms), (mi_option_arena_purge_mult, ARENA_DELAY_FACTOR)]
+    {
         // SAFETY: the call only stores a number, and there is no other thread that could read it.
         // As a default, it leaves `MIMALLOC_PURGE_DELAY` in force.
-        unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, 0) };
+        unsafe { mi_option_set_default(option, value) };
     }
 }
 

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use gateway_kafka::Settings;
 use mnode::KafkaAddress;
 use model::{Backoff, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use services::Services;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -41,7 +41,6 @@ async fn extended_answers_match_the_captured_ones_on_three_nodes() {
 }
 
 /// Prints the share of `cases` that match, and fails unless exactly the listed ones differ.
-#[expect(clippy::print_stdout, reason = "shows the share of each area with --nocapture")]
 fn assert_differences_are_listed(cases: &[&Json], differences: &BTreeMap<&str, String>) {
     let mut areas: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for case in cases {

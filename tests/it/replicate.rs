@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::{Connection, Rows};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::support::{Log, Server, connect, number, query, run, tidemark, wait_for};
 

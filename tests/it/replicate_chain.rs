@@ -10,7 +10,7 @@ use std::time::Duration;
 use client::Connection;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::replicate::everything;
 use crate::support::{Log, Server, connect, query, run, seeds, tidemark, wait_for};

@@ -2,7 +2,7 @@
 
 use client::{ConnectOptions, Connection, Consumer};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::support::{PATIENCE, Server, connect, consumer, query, seeds, wait_for};
 

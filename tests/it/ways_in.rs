@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use client::{Code, Connection, Error, Table, Value};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::support::{Server, connect, query};
 

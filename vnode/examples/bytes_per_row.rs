@@ -17,7 +17,7 @@ use std::time::Instant;
 use arrow_array::{ArrayRef, Float32Array, Int32Array, TimestampMillisecondArray};
 use model::{ColumnId, DataType, Precision, SchemaVersion, TableSchema, TableUid, Version};
 use query::source::TimeRange;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use vnode::block::{BlockRun, RowBlock};
 use vnode::store::{

@@ -203,7 +203,7 @@ fn spell(values: &Float64Array) -> ArrayRef {
 #[cfg(test)]
 mod tests {
     use arrow_array::{BooleanArray, Decimal128Array, Int8Array, StringArray};
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

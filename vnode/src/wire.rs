@@ -329,7 +329,7 @@ fn decode_block(tables: Tables, schema: &Arc<BlockSchema>, bytes: Bytes) -> Resu
 }
 
 fn encode_header(header: &impl Serialize) -> Result<Vec<u8>> {
-    postcard::to_stdvec(header).map_err(invalid)
+    postcard::to_vec(header).map_err(invalid)
 }
 
 /// Returns the header and its length.

@@ -27,7 +27,7 @@ pub(crate) struct Statistics {
 impl Statistics {
     /// Incrementing the counter takes no lock.
     pub(crate) fn activity(&self, activity: Activity) -> Counter {
-        Counter::from_arc(Arc::clone(self.activity.lock().entry(activity).or_default()))
+        Counter::from_arc(Arc::<AtomicU64>::clone(self.activity.lock().entry(activity).or_default()))
     }
 
     pub(crate) fn set_states(&self, states: States) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use model::{Error, Result, VgroupId};
+use model::{Result, VgroupId};
 use routing::{LeaderHandler, LeaderService};
 
 use crate::alarms::Alarms;
@@ -40,9 +40,7 @@ impl LeaderHandler for StateLeader {
             Kind::Held => self.held.call(&self.rules, vgroup, attempt, operations).await,
             Kind::Alerts => {
                 self.rules.leaders.confirm(vgroup).await?;
-                AlertStatus::encode_all(&self.rules.alert_statuses.lock())
-                    .map(Bytes::from)
-                    .map_err(Error::internal)
+                AlertStatus::encode_all(&self.rules.alert_statuses.lock()).map(Bytes::from)
             }
         }
     }

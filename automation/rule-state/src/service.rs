@@ -3,14 +3,16 @@
 mod query_slots;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 
 use engine::Engine;
-use model::Result;
 use model::rules::{ChainCompiler, Queued};
+use model::{Error, Result};
 use parking_lot::Mutex;
+use postcard::{DeserializerError, UnexpectedEnd};
 use routing::Leaders;
 use routing::relay::MqttRelay;
 use row_writer::RowWriter;
@@ -73,12 +75,14 @@ pub(crate) struct AlertStatus {
 
 impl AlertStatus {
     /// The counts of rows follow the statuses.
-    pub fn encode_all(statuses: &BTreeMap<i64, Self>) -> postcard::Result<Vec<u8>> {
+    pub fn encode_all(statuses: &BTreeMap<i64, Self>) -> Result<Vec<u8>> {
         let counts = Vec::from_iter(statuses.values().map(|it| (it.ignored_rows, it.future_rows)));
-        postcard::to_stdvec(&(statuses, counts))
+        postcard::to_vec(&(statuses, counts)).map_err(Error::internal)
     }
 
-    pub fn decode_all(bytes: &[u8]) -> postcard::Result<BTreeMap<i64, Self>> {
+    pub fn decode_all(
+        bytes: &[u8],
+    ) -> Result<BTreeMap<i64, Self>, DeserializerError<UnexpectedEnd, Infallible>> {
         let (mut statuses, counts): (BTreeMap<i64, Self>, Vec<(u64, u64)>) = postcard::from_bytes(bytes)?;
         for (status, counts) in statuses.values_mut().zip(counts) {
             (status.ignored_rows, status.future_rows) = counts;

@@ -14,6 +14,9 @@
 //! 6. `script_lane`, `script`: run JavaScript and TBEL in child processes, in batches and in order.
 //! 7. `script_settings`, `template`, `perimeter`, `journal`, `nested`, `json_number`: what nodes and scripts share.
 
+// Cargo would report it as unused.
+use workspace_hack as _;
+
 mod chain;
 mod context;
 mod file;

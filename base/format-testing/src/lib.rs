@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use wal_sim::{Op, SimDisk, SimFault};
+// Cargo would report it as unused.
+use workspace_hack as _;
 
 /// One paragraph of a golden file: a type name, the value as `Debug` prints it, and one line of hex per format.
 /// The line is `-` for a format that cannot hold the value.

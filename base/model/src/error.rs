@@ -823,7 +823,7 @@ mod tests {
     #[test]
     fn an_error_keeps_its_text_and_leader_between_nodes() {
         let sent = Error::not_leader(7, Some(DnodeId(2))).at(Place { line: 1, column: 3 }).hint("wait");
-        let received: Error = postcard::from_bytes(&postcard::to_stdvec(&sent).unwrap()).unwrap();
+        let received: Error = postcard::from_bytes(&postcard::to_vec(&sent).unwrap()).unwrap();
         assert_eq!((received.to_string(), received.leader()), (sent.to_string(), Some(DnodeId(2))));
     }
 

@@ -626,7 +626,7 @@ mod tests {
         options.wal.unread_period_s = -1;
         options.default_policy = Some("Week".into());
         options.ss_keep_local_minutes = Some(90);
-        let sent: DatabaseOptions = postcard::from_bytes(&postcard::to_stdvec(&options).unwrap()).unwrap();
+        let sent: DatabaseOptions = postcard::from_bytes(&postcard::to_vec(&options).unwrap()).unwrap();
         assert_eq!(sent, DatabaseOptions::default());
         let (mut changed, mut copied) = (sent.clone(), sent);
         for change in options.newer_options() {

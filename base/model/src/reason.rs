@@ -71,7 +71,7 @@ mod tests {
     fn a_reason_survives_added_context_and_transport() {
         for reason in ErrorReason::ALL {
             let error = reason.error_after("vgroup=2: ", "7").about("database=power");
-            let sent: Error = postcard::from_bytes(&postcard::to_stdvec(&error).unwrap()).unwrap();
+            let sent: Error = postcard::from_bytes(&postcard::to_vec(&error).unwrap()).unwrap();
             assert_eq!(sent.reason(), Some(reason));
             assert_eq!(Error::of(error.code()).reason(), None);
             assert_eq!(Error::internal(error.message()).reason(), None);

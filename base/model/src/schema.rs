@@ -453,7 +453,7 @@ mod tests {
 
     /// Stands in for the log's and the checkpoint's encoding, which is this one.
     fn bytes(column: &ColumnDef) -> Vec<u8> {
-        postcard::to_stdvec(column).unwrap()
+        postcard::to_vec(column).unwrap()
     }
 
     #[test]

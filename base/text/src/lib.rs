@@ -8,6 +8,9 @@
 //! 1. [`json`], [`csv`]: the formats.
 //! 2. `cell`, [`formula`]: the text of one value.
 
+// Cargo would report it as unused.
+use workspace_hack as _;
+
 mod cell;
 pub mod csv;
 pub mod formula;

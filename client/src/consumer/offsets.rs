@@ -284,7 +284,7 @@ impl State {
         }
         let due = |(key, entry): (&Key, &VgroupState)| {
             // The server also rejects commits of a denied topic, so its messages will be delivered again.
-            let entry = Some(entry).filter(|_| !self.denied.contains(&key.topic))?;
+            let entry = (!self.denied.contains(&key.topic)).then_some(entry)?;
             let at = entry.committable()?;
             let wire = entry.wire_offset(at.offset);
             wanted(key, entry, &at).then_some((*key, entry.epoch, at, wire))

@@ -5,9 +5,11 @@ use std::sync::{Arc, Weak};
 use model::backup::day_of_version;
 use model::{Code, Error, Result};
 use openraft::async_runtime::WatchReceiver;
+use openraft::errors::RaftError;
+use openraft::metrics::RaftServerMetrics;
 use openraft::{Config, ServerState, SnapshotPolicy, StepDownPolicy};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::direct::Direct;
 use crate::error::{of_fatal, outcome_unknown};
@@ -48,6 +50,7 @@ pub(crate) struct Core {
     pub(crate) direct: Option<Direct>,
     /// Weak, so that the proposals in it are dropped, and thereby answered, when openraft ends.
     recent: Weak<Mutex<Recent>>,
+    is_stopped: watch::Sender<bool>,
     /// Resolves when nothing is applied through this core any more.
     machine_ended: tokio::sync::Mutex<Option<oneshot::Receiver<()>>>,
 }
@@ -81,13 +84,19 @@ impl Core {
         let recent = Arc::downgrade(&log.reader.recent);
         let (machine, machine_ended) =
             Machine::new(Arc::clone(shared), Arc::clone(state), options.sync_before_apply);
-        let peers = Peers { shared: Arc::clone(shared), network: options.replication.network.clone() };
+        let is_stopped = watch::Sender::new(false);
+        let network = options.replication.network.clone();
+        let peers = Peers { shared: Arc::clone(shared), network, is_stopped: is_stopped.subscribe() };
         let raft = Raft::new(shared.node, Arc::new(config(options)?), peers, log, machine).await;
-        let raft = raft.map_err(|e| shared.failure_of_life().unwrap_or_else(|| of_fatal(e)))?;
+        let raft = raft.map_err(|error| match error {
+            RaftError::Fatal(e) => shared.failure_of_life().unwrap_or_else(|| of_fatal(e)),
+            RaftError::APIError(e) => Error::internal("invalid raft settings").caused_by(e),
+        })?;
         let mut core = Self {
             raft: Box::new(Box::new(raft)),
             direct: None,
             recent,
+            is_stopped,
             machine_ended: tokio::sync::Mutex::new(Some(machine_ended)),
         };
         let started = if shared.is_lone_voter() {
@@ -136,6 +145,23 @@ impl Core {
         (now.vote, is_own && now.state == ServerState::Leader)
     }
 
+    /// Resolves once the vote, the role or the members differ from those of now. Fails if the core has ended.
+    pub(crate) fn watch_role(&self) -> impl Future<Output = Result<()>> + use<> {
+        // The metrics also change with each append that a follower receives.
+        let role = |now: &RaftServerMetrics<TypeConfig>| RaftServerMetrics {
+            last_leader_contact: None,
+            ..now.clone()
+        };
+        let mut metrics = self.raft.server_metrics();
+        let seen = role(&metrics.borrow_and_update());
+        async move {
+            while role(&metrics.borrow_and_update()) == seen {
+                metrics.changed().await.map_err(|_| Error::of(Code::ShuttingDown))?;
+            }
+            Ok(())
+        }
+    }
+
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.raft.data_metrics().borrow_watched().last_log
     }
@@ -161,6 +187,7 @@ impl Core {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "raft core did not shut down cleanly");
         }
+        self.is_stopped.send_replace(true);
         // What was committed is still applied and answered: the machine works off its queue before it ends.
         let mut machine_ended = self.machine_ended.lock().await;
         if let Some(ended) = &mut *machine_ended {
@@ -212,8 +239,6 @@ fn config(options: &GroupOptions) -> Result<Config> {
         // A rebuilt replica has every committed record, but may lack later ones that it had acknowledged.
         allow_log_reversion: Some(true),
         enable_leader_restore: Some(false),
-        // Allocated for every group, although only the `runtime-stats` feature uses it.
-        log_stage_capacity: Some(1),
         ..Config::default()
     };
     config.validate().map_err(|e| Error::internal("invalid raft settings").caused_by(e))

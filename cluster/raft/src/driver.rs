@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::{Code, Result};
-use openraft::async_runtime::WatchReceiver;
 use tokio::task::JoinSet;
 use wal::Version;
 
@@ -85,17 +84,14 @@ impl Replica {
         }
         while !self.is_detached() {
             let core = self.current();
-            let mut metrics = core.as_ref().map(|core| core.raft.server_metrics());
-            if let Some(metrics) = &mut metrics {
-                drop(metrics.borrow_and_update());
-            }
+            let changed = core.as_deref().map(Core::watch_role);
             self.refresh();
             if let Err(error) = self.act(&network, core.as_deref(), &mut hand_over).await {
                 tracing::debug!(group = self.shared.group, %error, "raft upkeep failed");
             }
             let has_ended = async {
-                match &mut metrics {
-                    Some(metrics) => metrics.changed().await.is_err(),
+                match changed {
+                    Some(changed) => changed.await.is_err(),
                     None => std::future::pending().await,
                 }
             };

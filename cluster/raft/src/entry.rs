@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use model::{Error, Result};
-use openraft::EmptyNode;
 use openraft::entry::{RaftEntry, RaftPayload};
 use parking_lot::Mutex;
 use serde::de::Error as _;
@@ -102,6 +101,8 @@ pub(crate) enum Content {
     Proposed(Arc<Proposed>),
     /// A record of the state machine that was read from the log or received from the leader.
     Record { flags: u8, schemas: Schemas },
+    /// Stands for the committed records from this version through the entry's own, which the machine has yet to read.
+    Unread(Version),
 }
 
 /// The schemas that a record may name: the first `len` of a list that the entries of one message share. Every entry
@@ -144,7 +145,7 @@ impl Entry {
 
     pub(crate) fn flags(&self) -> u8 {
         match &self.content {
-            Content::Noop | Content::Membership(_) => 0,
+            Content::Noop | Content::Membership(_) | Content::Unread(_) => 0,
             Content::Proposed(proposed) => proposed.proposal.flags,
             Content::Record { flags, .. } => *flags,
         }
@@ -153,7 +154,7 @@ impl Entry {
     /// The schemas of this entry. Leaves out those that `earlier`, an entry of the same batch, is known to have too.
     pub(crate) fn schemas_after(&self, earlier: Option<&Self>) -> &[SchemaBlock] {
         match &self.content {
-            Content::Noop | Content::Membership(_) => &[],
+            Content::Noop | Content::Membership(_) | Content::Unread(_) => &[],
             Content::Proposed(proposed) => &proposed.proposal.schemas,
             Content::Record { schemas: own, .. } => {
                 let known = match earlier.map(|earlier| &earlier.content) {
@@ -170,8 +171,7 @@ impl Entry {
 
 impl RaftPayload for Content {
     type D = Command;
-    type NodeId = u64;
-    type Node = EmptyNode;
+    type Membership = Membership;
 
     fn blank() -> Self {
         Self::Noop
@@ -188,7 +188,7 @@ impl RaftPayload for Content {
     fn get_membership(&self) -> Option<Membership> {
         match self {
             Self::Membership(membership) => Some(membership.clone()),
-            Self::Noop | Self::Proposed(_) | Self::Record { .. } => None,
+            Self::Noop | Self::Proposed(_) | Self::Record { .. } | Self::Unread(_) => None,
         }
     }
 }
@@ -203,10 +203,6 @@ impl RaftEntry for Entry {
 
     fn log_id_parts(&self) -> (&Term, u64) {
         (&self.log_id.leader_id, self.log_id.index)
-    }
-
-    fn set_log_id(&mut self, log_id: LogId) {
-        self.log_id = log_id;
     }
 
     fn get_membership(&self) -> Option<Membership> {
@@ -227,6 +223,7 @@ impl fmt::Display for Content {
             Self::Membership(_) => "membership",
             Self::Proposed(proposed) => proposed.proposal.kind.name(),
             Self::Record { .. } => "record",
+            Self::Unread(_) => "unread records",
         })
     }
 }

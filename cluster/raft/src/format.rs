@@ -60,7 +60,7 @@ fn members_to(members: Members) -> Membership {
 }
 
 fn encode_members<T: Serialize>(value: &T) -> Result<Vec<u8>> {
-    let bytes = postcard::to_extend(value, vec![MEMBERSHIP_FORMAT]);
+    let bytes = postcard::to_vec(&(MEMBERSHIP_FORMAT, value));
     bytes.map_err(|e| Error::internal("cannot encode raft membership").caused_by(e))
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use wal::{Version, WalError};
 
 use crate::core::Core;
@@ -60,8 +60,11 @@ impl Replica {
                 if !self.shared.durable_end.is_covered_by(last_log_id) {
                     return wire::encode(&self.refuse_vote(&core).await?);
                 }
-                // The flag bypasses openraft's endless lease. The candidate has won a pre-vote or been handed the lead.
-                let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
+                // The candidate has won a pre-vote or been handed the lead. Naming this replica's own vote as the
+                // source of a transfer bypasses openraft's endless lease.
+                let own_vote =
+                    core.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(of_fatal)?;
+                let request = VoteRequest { vote, last_log_id, leadership_transfer_from: Some(own_vote) };
                 let response = core.raft.vote(request).await.map_err(of_raft)?;
                 if response.vote_granted {
                     self.shared.liveness.lock().await_election(0);
@@ -100,17 +103,14 @@ impl Replica {
         let reserved = if bytes > 0 { Some(self.shared.reserve(bytes).await) } else { None };
         let _reservation = reserved.transpose().inspect_err(|_| self.shared.note_poison())?;
         Ok(match core.raft.append_entries(request).await.map_err(of_raft)? {
-            AppendEntriesResponse::Success => {
+            Ok(_) => {
                 if has_entries {
                     self.set_needs_snapshot(false);
                 }
                 Appended::Success
             }
-            AppendEntriesResponse::Conflict => Appended::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Appended::HigherVote(vote.into()),
-            AppendEntriesResponse::PartialSuccess(_) => {
-                return Err(Error::internal("raft append was partial"));
-            }
+            Err(AppendError::Conflict { .. }) => Appended::Conflict,
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote.into()),
         })
     }
 
@@ -142,8 +142,7 @@ impl Replica {
     /// Says where the log ends, which another replica with a lost tail needs to know.
     async fn refuse_vote(&self, core: &Core) -> Result<Voted> {
         // An empty log never gets a vote, so this changes nothing.
-        let request =
-            VoteRequest { vote: Vote::new(0, NOBODY), last_log_id: None, leadership_transfer: true };
+        let request = VoteRequest::new(Vote::new(0, NOBODY), None);
         let response = core.raft.vote(request).await.map_err(of_raft)?;
         let last = response.last_log_id.as_ref().map(position_of);
         Ok(Voted { vote: response.vote.into(), is_granted: false, last })

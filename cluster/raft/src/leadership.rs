@@ -79,7 +79,7 @@ impl Replica {
             leader: if leads { Some(shared.node) } else { liveness.leader() }.map(dnode),
             serving_term,
             voters: members.voter_ids().map(dnode).collect(),
-            learners: members.membership().learner_ids().map(dnode).collect(),
+            learners: members.membership().non_write_voter_ids().map(dnode).collect(),
             needs_snapshot: liveness.needs_snapshot && !leads,
         }
     }

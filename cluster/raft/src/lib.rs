@@ -14,7 +14,7 @@
 //!    the requests of peers, elections and recovery, changes of members, and the status.
 //! 3. `lost_tail`, `core`, `direct`: the recovery of a replica that has lost records, one run of openraft, and the
 //!    proposals of a group of one, which bypass it.
-//! 4. `peer`, `log_store`, `log_reader`, `recovery`, `machine`: openraft's traits, and the replay of the log.
+//! 4. `peer`, `log_store`, `recovery`, `machine`, `log_reader`: openraft's traits, and the replay of the log.
 //! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
 //! 6. `shared`, `durable_end`, `syncer`, `options`: the state that outlives a core, the last acknowledged record, batched
 //!    fsyncs, and the settings.

@@ -6,9 +6,10 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, stream};
 use model::{Error, Result};
 use openraft::RaftLogReader;
+use openraft::entry::RaftEntry as _;
 use parking_lot::Mutex;
 use wal::{Version, WalError};
 
@@ -17,7 +18,7 @@ use crate::error::of_wal;
 use crate::proposal::Committed;
 use crate::shared::Shared;
 use crate::type_config::TypeConfig;
-use crate::types::{Vote, next_of};
+use crate::types::{Vote, log_id, next_of};
 
 /// A read for replication or apply ends with the entry that reaches this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -136,7 +137,60 @@ fn unless_purged<T>(read: wal::Result<Option<T>>) -> Result<Option<T>> {
     }
 }
 
+/// Blocks. The reader is not kept, because an idle one would hold on to a segment that retention has deleted.
+fn read_wal(
+    shared: &Shared,
+    range: Range<Version>,
+    bytes_max: usize,
+    open: fn(&Shared, Version) -> ReadNext,
+) -> Result<Vec<Entry>> {
+    let (mut next, mut budget, mut entries) = (open(shared, range.start), Budget(bytes_max), Vec::new());
+    for _ in range.start.get()..range.end.get() {
+        match if budget.0 > 0 { next()? } else { None } {
+            Some(entry) if budget.admits(&entry) => entries.push(entry),
+            _ => break,
+        }
+    }
+    Ok(entries)
+}
+
+/// Takes the first batch of committed records off `range`, which must not be empty.
+pub(crate) async fn take_committed(shared: &Arc<Shared>, range: &mut Range<Version>) -> Result<Vec<Entry>> {
+    let whole = range.clone();
+    let entries =
+        shared.blocking(move |shared| read_wal(shared, whole, BATCH_BYTES, without_schemas)).await?;
+    let missing = || Error::internal(format_args!("committed record is missing version={}", range.start));
+    range.start = entries.last().ok_or_else(missing)?.version().next();
+    Ok(entries)
+}
+
 impl LogReader {
+    /// openraft collects all of them before it applies any, and a follower that restarts may have to apply a long log.
+    /// So only one batch is read from the WAL, and one entry stands for the others that are not in memory.
+    async fn committed(&self, range: Range<Version>) -> Result<Vec<Entry>> {
+        let (mut stored, recent) = {
+            let recent = self.recent.lock();
+            let first = recent.entries.front().map_or(range.end, Entry::version);
+            let first = first.max(range.start).min(range.end);
+            let entries = recent.get(&(first..range.end), Budget(usize::MAX)).unwrap_or_default();
+            // openraft would count missing ones as applied.
+            if entries.last().map_or(first, |last| last.version().next()) != range.end {
+                return Err(Error::internal(format_args!("committed records are missing from={first}")));
+            }
+            (range.start..first, entries)
+        };
+        if stored.is_empty() {
+            return Ok(recent);
+        }
+        let mut entries = take_committed(&self.shared, &mut stored).await?;
+        if let Some(last) = stored.end.prev().filter(|_| !stored.is_empty()) {
+            // Nothing reads its term.
+            entries.push(Entry::new(log_id(last, 0), Content::Unread(stored.start)));
+        }
+        entries.extend(recent);
+        Ok(entries)
+    }
+
     async fn read(
         &self,
         range: Range<Version>,
@@ -149,19 +203,7 @@ impl LogReader {
         if let Some(entries) = self.recent.lock().get(&range, Budget(bytes_max)) {
             return Ok(entries);
         }
-        // The reader is not kept, because an idle one would hold on to a segment that retention has deleted.
-        let read = move |shared: &Shared| {
-            let (mut next, mut budget, mut entries) =
-                (open(shared, range.start), Budget(bytes_max), Vec::new());
-            for _ in range.start.get()..range.end.get() {
-                match if budget.0 > 0 { next()? } else { None } {
-                    Some(entry) if budget.admits(&entry) => entries.push(entry),
-                    _ => break,
-                }
-            }
-            Ok(entries)
-        };
-        let entries = self.shared.blocking(read).await;
+        let entries = self.shared.blocking(move |shared| read_wal(shared, range, bytes_max, open)).await;
         if self.recent.lock().is_closed {
             return Err(io::Error::other("raft core has stopped"));
         }
@@ -202,26 +244,16 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(range, BATCH_BYTES, with_schemas).await
     }
 
-    /// For apply. Reads in batches, because a follower that restarts may have to apply a long log.
+    /// For apply.
     async fn entries_stream<R: RangeBounds<u64> + Clone + Debug + Send>(
         &mut self,
         range: R,
     ) -> impl Stream<Item = io::Result<Entry>> + Send {
-        let (reader, range) = (&*self, self.clamp(&range));
-        let batches = stream::unfold(range, move |range| async move {
-            if range.is_empty() {
-                return None;
-            }
-            let read = reader.read(range.clone(), BATCH_BYTES, without_schemas).await;
-            let missing =
-                || Error::internal(format_args!("committed record is missing version={}", range.start));
-            Some(match read.map(|entries| (entries.last().map(Entry::version), entries)) {
-                Ok((Some(last), entries)) => (entries.into_iter().map(Ok).collect(), last.next()..range.end),
-                Ok((None, _)) => (vec![Err(reader.shared.ends_core(missing()))], range.end..range.end),
-                Err(error) => (vec![Err(error)], range.end..range.end),
-            })
-        });
-        batches.flat_map(stream::iter)
+        let (entries, error) = match self.committed(self.clamp(&range)).await {
+            Ok(entries) => (entries, None),
+            Err(error) => (Vec::new(), Some(Err(self.shared.ends_core(error)))),
+        };
+        stream::iter(entries.into_iter().map(Ok).chain(error))
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

@@ -192,7 +192,9 @@ fn to_record(entry: &Entry, earlier: Option<&Entry>, now_ns: i64, previous_ns: i
             (Kind::Membership, now_ns, format::encode_membership(members)?.into())
         }
         (None, Content::Proposed(p)) => (p.proposal.kind, p.proposal.time_ns, p.proposal.body.clone()),
-        (None, Content::Record { .. }) => return Err(Error::internal("raft entry has no record")),
+        (None, Content::Record { .. } | Content::Unread(_)) => {
+            return Err(Error::internal("raft entry has no record"));
+        }
     };
     // A follower keeps the leader's time. A proposal that has only waited for long does not show that the clock fell.
     let clock_ns = if entry.record.is_some() { own_ns } else { own_ns.max(now_ns) };

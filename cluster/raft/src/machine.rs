@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use wal::Kind;
 
 use crate::entry::{Content, Entry};
+use crate::log_reader::take_committed;
 use crate::proposal::StateMachine;
 use crate::shared::{Progress, Shared};
 use crate::state_files;
@@ -51,6 +52,31 @@ impl Machine {
     #[cfg(test)]
     pub(crate) fn position_only(shared: Arc<Shared>, state: Arc<RwLock<dyn StateMachine>>) -> Self {
         Self { position_only: true, ..Self::new(shared, state, false).0 }
+    }
+
+    /// Applies `entries`, and in place of an unread one the records that it stands for.
+    async fn read_and_apply(&self, entries: &[Entry]) -> Result<()> {
+        for part in entries.split_inclusive(|entry| matches!(entry.content, Content::Unread(_))) {
+            let [before @ .., last @ Entry { content: Content::Unread(from), .. }] = part else {
+                return self.apply_batch(part).await;
+            };
+            self.apply_batch(before).await?;
+            let mut unread = *from..last.version().next();
+            while !unread.is_empty() {
+                for batch in take_committed(&self.shared, &mut unread).await?.chunks(APPLY_MAX) {
+                    self.apply_batch(batch).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply_batch(&self, entries: &[Entry]) -> Result<()> {
+        if let Some(last) = entries.last().filter(|_| self.sync_before_apply) {
+            self.make_durable(last.log_id).await?;
+        }
+        self.wait_for_memory(entries).await;
+        apply(&self.shared, &self.state, entries)
     }
 
     /// Makes sure that a restart replays the log up to `last`.
@@ -145,11 +171,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let ready = iter::from_fn(|| committed.next().now_or_never().flatten());
             let (entries, responders): (Vec<_>, Vec<_>) =
                 iter::once(first).chain(ready).take(APPLY_MAX).collect::<io::Result<_>>()?;
-            if let Some(last) = entries.last().filter(|_| self.sync_before_apply) {
-                self.make_durable(last.log_id).await.map_err(|e| self.shared.ends_core(e))?;
-            }
-            self.wait_for_memory(&entries).await;
-            apply(&self.shared, &self.state, &entries).map_err(|e| self.shared.ends_core(e))?;
+            self.read_and_apply(&entries).await.map_err(|e| self.shared.ends_core(e))?;
             responders.into_iter().flatten().for_each(|responder| responder.send(()));
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Changes a group's members: add as learner, catch up, promote by joint consensus, remove.
+//! Changes a group's members: add as learner, catch up, promote, remove.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::{ClockAgreement, Code, DnodeId, Error, Result};
 use parking_lot::{Mutex, RwLock};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;

@@ -10,10 +10,11 @@ use openraft::EmptyNode;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::de::DeserializeOwned;
+use tokio::sync::watch;
 
 use crate::checkpoint::LogPosition;
 use crate::format::position_of;
@@ -34,6 +35,8 @@ const SNAPSHOT_POLL: Duration = Duration::from_millis(200);
 pub(crate) struct Peers {
     pub(crate) shared: Arc<Shared>,
     pub(crate) network: Option<Arc<Network>>,
+    /// Set when the core stops. openraft does not cancel its appends, which hold proposals and the WAL.
+    pub(crate) is_stopped: watch::Receiver<bool>,
 }
 
 pub(crate) struct Peer {
@@ -63,6 +66,11 @@ fn unreachable(error: Error) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
+/// openraft leaves its timeouts to the network.
+async fn in_time<T>(option: &RPCOption, call: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::time::timeout(option.hard_ttl(), call).await.map_err(|_| Error::of(Code::Unreachable))?
+}
+
 impl Peer {
     async fn call<T: DeserializeOwned>(&self, request: GroupRequest, payloads: &[&Bytes]) -> Result<T> {
         let network = self.peers.network.as_ref().ok_or_else(|| Error::of(Code::Unreachable))?;
@@ -70,25 +78,24 @@ impl Peer {
         network.call(dnode(self.node), message).await
     }
 
-    async fn append(
-        &self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>> {
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>> {
         let (term, prev, commit) =
             (rpc.vote.leader_id.term, position(rpc.prev_log_id), position(rpc.leader_commit));
         let (entries, payloads) = wire::encode_entries(&rpc.entries)?;
         match self.call(GroupRequest::Append { term, prev, commit, entries }, &payloads).await? {
             Appended::Success => {
+                let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
                 if !self.is_heartbeat {
-                    let next = next_of(rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id));
-                    self.peers.shared.liveness.lock().note_append(self.node, next);
+                    self.peers.shared.liveness.lock().note_append(self.node, next_of(last));
                 }
-                Ok(AppendEntriesResponse::Success)
+                Ok(Ok(last))
             }
-            Appended::Conflict if prev.is_some() => Ok(AppendEntriesResponse::Conflict),
-            Appended::Conflict => Err(wire::malformed("conflict without a previous record")),
+            Appended::Conflict => match rpc.prev_log_id {
+                Some(log_id) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+                None => Err(wire::malformed("conflict without a previous record")),
+            },
             Appended::HigherVote(vote) => match vote.checked()? {
-                vote if vote.leader_id.term > term => Ok(AppendEntriesResponse::HigherVote(vote)),
+                vote if vote.leader_id.term > term => Ok(Err(AppendError::HigherVote(vote))),
                 _ => Err(wire::malformed("vote is not higher")),
             },
         }
@@ -134,10 +141,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         if self.is_heartbeat {
-            return self.append(rpc).await.map_err(unreachable);
+            return in_time(&option, self.append(rpc)).await.map_err(unreachable);
         }
         let shared = &self.peers.shared;
         if rpc.entries.is_empty() && next_of(rpc.prev_log_id) < shared.wal.first_version() {
@@ -146,21 +153,29 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             shared.changed.notify_one();
             return Err(unreachable(Error::with(Code::OutOfRange, "follower needs deleted records")));
         }
-        let appended = self.append(rpc).await;
-        if appended.is_err() {
-            self.await_ready().await;
+        let mut is_stopped = self.peers.is_stopped.clone();
+        let append = async {
+            let appended = self.append(rpc).await;
+            if appended.is_err() {
+                self.await_ready().await;
+            }
+            appended
+        };
+        tokio::select! {
+            biased;
+            _ = is_stopped.wait_for(|is_stopped| *is_stopped) => Err(unreachable(Error::of(Code::ShuttingDown))),
+            appended = append => appended.map_err(unreachable),
         }
-        appended.map_err(unreachable)
     }
 
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        _: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let request = GroupRequest::Vote { term: rpc.vote.leader_id.term, last: position(rpc.last_log_id) };
         let voted = async {
-            let Voted { vote, is_granted, last } = self.call(request, &[]).await?;
+            let Voted { vote, is_granted, last } = in_time(&option, self.call(request, &[])).await?;
             let vote = vote.checked()?;
             Ok(VoteResponse::new(vote, wire::checked_id(last, vote.leader_id.term)?, is_granted))
         };
@@ -187,13 +202,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        _: RPCOption,
+        option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         // The other voters have no lease to give up.
         if *request.to_node_id() == self.node {
             let (term, last) =
                 (request.from_leader().leader_id.term, position(request.last_log_id().copied()));
-            self.call::<()>(GroupRequest::Transfer { term, last }, &[]).await.map_err(unreachable)?;
+            in_time(&option, self.call::<()>(GroupRequest::Transfer { term, last }, &[]))
+                .await
+                .map_err(unreachable)?;
         }
         Ok(Ok(()))
     }

@@ -1,6 +1,6 @@
 //! tokio as openraft's runtime, with boxed messages in its channels and without very short sleeps.
 //!
-//! A tokio channel keeps blocks of 32 slots, also while it is empty. openraft has four channels for each group, and its
+//! A tokio channel keeps blocks of 32 slots, also while it is empty. openraft has six channels for each group, and its
 //! messages take hundreds of bytes.
 
 use std::time::Duration;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use model::Error;
 use openraft::errors::ClientWriteError;
-use openraft::impls::{BoxedErrorSource, EmptyNode, InlineBatch, leader_id_std};
+use openraft::impls::{BoxedErrorSource, ChangeMembers, EmptyNode, InlineBatch, leader_id_std};
 use openraft::raft::ClientWriteResult;
 use openraft::raft::responder::Responder;
 
 use crate::entry::{Command, Content, Entry, Proposed};
 use crate::error::outcome_unknown;
 use crate::runtime::Runtime;
-use crate::types::{Vote, dnode};
+use crate::types::{Membership, Vote, dnode};
 
 /// Everything openraft wants to know at compile time. The standard leader id allows one leader per term, so a record
 /// stores only its term.
@@ -26,6 +26,8 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, u64>;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = ChangeMembers<u64, EmptyNode>;
     type Payload = Content;
     type Entry = Entry;
     type AsyncRuntime = Runtime;

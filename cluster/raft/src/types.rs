@@ -9,10 +9,10 @@ pub(crate) type Term = CommittedLeaderId<u64>;
 pub(crate) type LogId = openraft::LogId<Term>;
 pub(crate) type Vote = openraft::Vote<LeaderId<u64, u64>>;
 pub(crate) type Membership = openraft::Membership<u64, EmptyNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<Term, u64, EmptyNode>;
-pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<Term, u64, EmptyNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<Term, Membership>;
+pub(crate) type SnapshotMeta = openraft::storage::SnapshotMeta<Term, Membership>;
 /// Only a position: the host moves the data.
-pub(crate) type Snapshot = openraft::storage::Snapshot<Term, u64, EmptyNode, ()>;
+pub(crate) type Snapshot = openraft::storage::Snapshot<Term, Membership, ()>;
 
 /// No node has this id. A vote for it grants nothing in its term.
 pub(crate) const NOBODY: u64 = 0;

@@ -124,7 +124,7 @@ pub(crate) fn malformed(what: &str) -> Error {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    let bytes = postcard::to_stdvec(value);
+    let bytes = postcard::to_vec(value);
     bytes.map(Bytes::from).map_err(|e| Error::internal("cannot encode raft message").caused_by(e))
 }
 

@@ -3,6 +3,9 @@
 //! This crate does not know what the objects mean, and gives its errors no code. Nothing else needs `object_store`'s `aws`
 //! feature.
 
+// Cargo would report it as unused.
+use workspace_hack as _;
+
 mod client;
 mod failure;
 mod location;

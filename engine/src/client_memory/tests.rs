@@ -3,7 +3,7 @@
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, MaybeDone, maybe_done};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::eviction::{BACKLOG_TICKS_MAX, STALL_TICKS, UPLOAD_STALL_TICKS_MIN};
 use super::*;

@@ -19,7 +19,7 @@ use query::distributed::is_transient;
 use query::engine::QueryRequest;
 use query::plan::{OutputColumn, Relations, SoleChild, no_table, note_on, relations_named};
 use query::source::{Relation, RelationKind, RemoteVnode, ScanBounds, VnodeSource};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::layout::vgroup_for;
 use routing::{Admission, Location};
 use tokio::time::{Instant, sleep};

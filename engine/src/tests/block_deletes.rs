@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{Code, SqlDialect, Zone};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::block::run;
 use super::{Fixture, PASSWORD, log_in, seeds};

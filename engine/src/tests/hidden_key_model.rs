@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::Code;
 use query::parser::GUESSED_KEY_COMMENT;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Fixture, seeds};
 

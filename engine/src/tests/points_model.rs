@@ -10,7 +10,7 @@ use arrow::util::display::array_value_to_string;
 use model::Zone;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Fixture, seeds};
 use crate::Outcome;

@@ -16,7 +16,7 @@ use model::{Clock as _, DatabaseInfo, TopicId, VgroupId};
 use node::restore::{RestorePlan, finish_restore, plan_restore};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use routing::{FileRange, GroupPosition, SystemClock};
 
 use super::Fixture;

@@ -14,7 +14,7 @@ use client::{Code, Consumer, ConsumerConfig, Message};
 use mnode::{KafkaLease, KafkaMember, KafkaMembers};
 use model::{ConsumerId, TopicId, VgroupId};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::Fixture;
 use crate::{RowCommit, RowRequest};

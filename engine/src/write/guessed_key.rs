@@ -13,7 +13,7 @@ use arrow::array::ArrayRef;
 use arrow::util::display::array_value_to_string;
 use model::{Code, ColumnDef, Error, ErrorReason, Result, Retry, VgroupOutcomes, quote_name};
 use query::insert::{InsertPlan, NormalRows, VgroupWrite};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::layout::divide_block;
 use tokio::time::{Instant, sleep};
 use vnode::{ClaimMode, Fence, TableDdl};

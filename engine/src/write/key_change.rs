@@ -14,7 +14,7 @@ use model::{
 use query::insert::NormalRows;
 use query::parser::MAY_GET_KEY_COMMENT;
 use query::topic::TopicDefinition;
-use rand::Rng as _;
+use rand::RngExt as _;
 use vnode::subscribe::COPY_COMMENT;
 use vnode::{ClaimMode, CreateTable, CreateTableKind, DropTable, ReplaceTable, TableChange, TableDdl};
 

@@ -30,7 +30,7 @@ struct Entry<T> {
 
 /// A key that was not issued before, not even before a restart.
 pub(super) fn new_key() -> Bytes {
-    Bytes::copy_from_slice(&rand::Rng::random::<[u8; 16]>(&mut rand::rng()))
+    Bytes::copy_from_slice(&rand::RngExt::random::<[u8; 16]>(&mut rand::rng()))
 }
 
 impl<T> Registry<T> {

@@ -102,7 +102,7 @@ pub(super) fn admit(engine: &Engine, request: Request<()>) -> Result<Request<()>
 
 /// Encodes a message between an executor and a server, and announces this release.
 pub fn encode_body(message: &impl Serialize) -> Result<Body> {
-    let postcard = postcard::to_stdvec(message).map_err(Error::internal)?.into();
+    let postcard = postcard::to_vec(message).map_err(Error::internal)?.into();
     let Release { name, level } = Release::current();
     Ok(Body { postcard, release: name, supported_level: level })
 }
@@ -112,7 +112,7 @@ pub fn decode_body<T: DeserializeOwned>(body: &Body) -> Result<T> {
     postcard::from_bytes(&body.postcard).map_err(undecodable)
 }
 
-fn undecodable(cause: postcard::Error) -> Error {
+fn undecodable(cause: impl std::fmt::Display) -> Error {
     Error::with(Code::BadRequest, format!("cannot decode an executor message: cause={cause}"))
         .hint("run the same release on the executor and the server")
 }

@@ -138,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Fragmenter<S> {
 mod tests {
     use futures::{SinkExt as _, StreamExt as _};
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use tokio::io::{empty, join, sink};
     use yawc::{Frame, Options, Role, WebSocket};
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::{Code, ErrorKind, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::relay::Relayed;
 use services::{MqttClient, MqttLogin, SessionTerms};
 use tokio::time::{Instant, timeout};

@@ -3,6 +3,9 @@
 //!
 //! The `regex` crate's parser reads braces, classes and several escapes differently, so only its automata are used.
 
+// Cargo would report it as unused.
+use workspace_hack as _;
+
 mod class;
 mod dialect;
 mod expression;

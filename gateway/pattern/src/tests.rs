@@ -2,7 +2,7 @@ use std::cell::Cell;
 
 use model::{Code, Error, Result};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Expression, Pattern};
 

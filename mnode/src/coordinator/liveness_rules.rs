@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::ConsumerId;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::Coordinator;
 use super::world::World;

@@ -3,11 +3,9 @@
 
 use std::sync::Arc;
 
-use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
+use argon2::password_hash::{PasswordHasher, PasswordVerifier, phc::PasswordHash};
 use argon2::{Algorithm, Argon2, Params, Version};
 use model::{Code, Error, Result};
-use rand::TryRngCore;
-use rand::rngs::OsRng;
 use tokio::sync::Semaphore;
 
 /// Password that `root` has until it is changed.
@@ -113,11 +111,8 @@ impl Hasher {
 fn hash(cost: PasswordCost, password: &str) -> Result<String> {
     let failed = |e: &dyn std::fmt::Display| Error::internal(format_args!("password hashing: {e}"));
     let params = Params::new(cost.memory_kib, cost.passes, 1, None).map_err(|e| failed(&e))?;
-    let mut salt = [0_u8; 16];
-    OsRng.try_fill_bytes(&mut salt).map_err(|e| failed(&e))?;
-    let salt = SaltString::encode_b64(&salt).map_err(|e| failed(&e))?;
     let hasher = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-    Ok(hasher.hash_password(password.as_bytes(), &salt).map_err(|e| failed(&e))?.to_string())
+    Ok(hasher.hash_password(password.as_bytes()).map_err(|e| failed(&e))?.to_string())
 }
 
 #[cfg(test)]

@@ -81,7 +81,8 @@ pub(super) fn encode_within(tables: &TableUids) -> DfResult<Vec<u8>> {
 }
 
 fn encode_extension(kind: &[u8], parameters: &impl Serialize) -> DfResult<Vec<u8>> {
-    let node = postcard::to_extend(parameters, kind.to_vec()).map_err(malformed)?;
+    let mut node = kind.to_vec();
+    postcard::to_extend(parameters, &mut node).map_err(malformed)?;
     let extension = PhysicalExtensionNode { node, inputs: vec![PhysicalPlanNode::default()] };
     let physical_plan_type = Some(PhysicalPlanType::Extension(extension));
     Ok(PhysicalPlanNode { physical_plan_type }.encode_to_vec())

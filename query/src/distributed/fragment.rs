@@ -93,7 +93,7 @@ impl Fragment {
             fetch: *fetch,
             operators: of_scan.chain(self.operators.iter().map(operator)).collect::<DfResult<_>>()?,
         };
-        postcard::to_stdvec(&wire).map_err(malformed)
+        postcard::to_vec(&wire).map_err(malformed)
     }
 
     /// As [`Self::plan`] of the fragment that `bytes` encode.

@@ -34,7 +34,7 @@ pub fn check_table_list_request(request: &TableListRequest, level: ClusterLevel)
 /// If the filter calls a function that cannot be encoded.
 pub fn encode_table_list_request(request: &TableListRequest) -> Result<Bytes> {
     let filter = request.filter.as_ref().map(WireTableFilter::encode).transpose().map_err(from_datafusion)?;
-    Ok(postcard::to_stdvec(&(request.stable, filter)).map_err(Error::internal)?.into())
+    Ok(postcard::to_vec(&(request.stable, filter)).map_err(Error::internal)?.into())
 }
 
 /// Reverses [`encode_table_list_request`].

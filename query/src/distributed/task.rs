@@ -305,7 +305,7 @@ impl PhysicalExtensionCodec for TaskCodec {
             vgroup: remote.vgroup,
             batch_rows: tasks.context.session_config().batch_size(),
         };
-        bytes.extend(postcard::to_stdvec(&task).map_err(malformed)?);
+        bytes.extend(postcard::to_vec(&task).map_err(malformed)?);
         match &remote.within {
             Some(tables) => bytes.extend(tasks.fragment.encode(Some(tables))?),
             None => bytes.extend_from_slice(&tasks.encoded),

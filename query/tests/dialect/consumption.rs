@@ -12,7 +12,7 @@ use query::ast::Statement;
 use query::engine::QueryRequest;
 use query::source::{ScanBounds, TableBound, TimeRange};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use crate::acceptance::{answer, refused};

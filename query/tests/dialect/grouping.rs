@@ -3,7 +3,7 @@
 use query::engine::{Engine, EngineSettings};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use crate::acceptance::answer;

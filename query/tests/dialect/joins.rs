@@ -2,7 +2,7 @@
 
 use model::Code;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use crate::acceptance::{answer, refused};

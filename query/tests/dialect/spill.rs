@@ -9,7 +9,7 @@ use query::engine::{Engine, EngineSettings, QueryRequest, QueryStream, block_on_
 use query::memory::SpillSettings;
 use query::plan::{Relations, plan, relations_named};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 

@@ -9,7 +9,7 @@ use query::ast::Query;
 use query::source::TimeRange;
 use query::stream::{Cover, FittedPlan, Segment, WindowKind, value_at};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::store::Store;
 use crate::stream_targets::{fitted, rows};

@@ -15,7 +15,7 @@ use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
 use model::{ClusterLevel, Code, Error, Result, SharedLevel};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::sync::Notify;
 use tool_common::Signals;
 

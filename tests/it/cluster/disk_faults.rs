@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::{Code, Connection};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use client::Connection;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::Fixture;
 use crate::cluster::http::{post, status};

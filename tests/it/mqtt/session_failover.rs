@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mqtt_protocol_core::mqtt::packet::{MessageExpiryInterval, ReceiveMaximum, SessionExpiryInterval};
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::Version::{V5, V311};
 use super::sessions::{assert_drained, connect, leave_subscribed, persistent, publish_numbers};

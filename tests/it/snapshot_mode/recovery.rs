@@ -1,7 +1,7 @@
 //! Snapshots across splits, crashes and failover.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Mirror, ROWS, TABLES, create, lag, split, subscribe, trim, write};
 use crate::support::{POLL_INTERVAL, Server, connect, query, wait_for};

@@ -3,7 +3,7 @@
 
 use client::Connection;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{caught_up, sorted_rows};
 use crate::support::{Server, connect, query};

@@ -2,7 +2,7 @@
 
 use client::Connection;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{caught_up, sorted_rows};
 use crate::support::{Server, connect, consumer, query, read_to_the_end};

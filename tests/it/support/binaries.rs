@@ -36,15 +36,15 @@ pub fn example_path(name: &str) -> PathBuf {
 
 /// Builds one program with the profile and in the target directory of this test, and returns its path.
 fn build(selection: &[&str]) -> Result<PathBuf, String> {
-    // This test is TARGET/PROFILE/deps/NAME.
+    // This test is somewhere below TARGET/PROFILE.
     let test = std::env::current_exe().unwrap();
-    let profile_dir = test.ancestors().nth(2).unwrap();
-    let profile = profile_dir.file_name().unwrap();
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap().canonicalize().unwrap();
+    let profile = test.strip_prefix(&target).unwrap().iter().next().unwrap();
 
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--quiet", "--message-format=json-render-diagnostics"]).args(selection);
     cargo.arg("--profile").arg(if profile == "debug" { "dev".as_ref() } else { profile });
-    cargo.arg("--target-dir").arg(profile_dir.parent().unwrap());
+    cargo.arg("--target-dir").arg(&target);
     // Cargo sets these for a test. Build scripts that watch them, such as ring's, would run again.
     for (name, _) in std::env::vars_os() {
         if name

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use client::Connection;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::rows::{DAY_MS, START_MS};
 use super::site::{total, vgroup};

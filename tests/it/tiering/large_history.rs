@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use client::Connection;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::backups::insist;
 use super::proxy::Fault;

@@ -4,7 +4,7 @@ use std::fs;
 
 use client::Code;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::rows::START_MS;
 use super::site::{Site, failure, total};

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use client::Connection;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use super::store::entries;
 use crate::streams::sorted_rows;

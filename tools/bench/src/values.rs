@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 /// Random bits of a step of the current, the voltage and the phase.
 const STEP_BITS: [u32; 3] = [11, 4, 11];

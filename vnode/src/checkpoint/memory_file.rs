@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// Clones share the bytes.
 #[derive(Clone, Debug)]
@@ -34,24 +34,24 @@ impl MemoryFile {
 }
 
 impl StorageBackend for MemoryFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.with_range(offset, out.len(), |bytes| out.copy_from_slice(bytes))
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.with_range(offset, out.len(), |bytes| out.copy_from_slice(bytes))?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.with_range(offset, data.len(), |bytes| bytes.copy_from_slice(data))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.with_range(offset, data.len(), |bytes| bytes.copy_from_slice(data))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.lock().resize(usize::try_from(len).map_err(io::Error::other)?, 0);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 }

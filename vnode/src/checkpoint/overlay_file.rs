@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use model::invariant::Invariant as _;
 use parking_lot::RwLock;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use wal::disk::DiskFile;
 
 #[derive(Debug)]
@@ -49,11 +49,11 @@ fn indexes(range: Range<u64>, offset: u64, len: usize) -> Range<usize> {
 }
 
 impl StorageBackend for OverlayFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes.read().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes.read();
         let len = out.len();
         changes.check_bounds(offset, len)?;
@@ -73,14 +73,14 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut changes = self.changes.write();
         changes.check_bounds(offset, data.len())?;
         changes.writes.push((offset, data.to_vec()));
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut changes = self.changes.write();
         changes.len = len;
         changes.file_len = changes.file_len.min(len);
@@ -90,7 +90,7 @@ impl StorageBackend for OverlayFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 }
@@ -129,7 +129,7 @@ mod tests {
                     };
                     let mut all = vec![1; usize::try_from(backend.len().unwrap()).unwrap()];
                     backend.read(0, &mut all).unwrap();
-                    (done.map_err(|error| error.kind()), out, all)
+                    (done.map_err(|error| error.to_string()), out, all)
                 };
                 prop_assert_eq!(run(&overlay), run(&copy));
             }

@@ -11,7 +11,7 @@ use crate::block::RowBlock;
 
 /// The hash of a value's postcard encoding.
 pub(super) fn of_value(value: &impl Serialize) -> Result<u64> {
-    postcard::to_stdvec(value).map(|bytes| mix_bytes(0, &bytes)).map_err(Error::internal)
+    postcard::to_vec(value).map(|bytes| mix_bytes(0, &bytes)).map_err(Error::internal)
 }
 
 /// The sum of the hashes of a block's rows. The block has all columns of `schema`, in its order.

@@ -112,7 +112,7 @@ impl Assigner<'_> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

@@ -349,7 +349,7 @@ pub(super) fn check_new_name(state: &VnodeState, context: &Context, name: &str) 
 mod tests {
     use std::collections::BTreeSet;
 
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

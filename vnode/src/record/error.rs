@@ -23,7 +23,7 @@ pub enum RecordError {
     Frame(#[from] proto::frame::FrameError),
     /// An invalid postcard body.
     #[error("cannot decode record body: {0}")]
-    Small(#[from] postcard::Error),
+    Small(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
     /// A broken invariant, which says nothing about the bytes. Boxed, so that the results of decoders stay small.
     #[error(transparent)]
     Internal(Box<model::Error>),

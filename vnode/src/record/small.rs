@@ -13,7 +13,7 @@ pub(super) const FORMAT_WITH_CHANGE: u8 = 2;
 pub(super) const FORMAT_WITH_ORDER: u8 = 3;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, RecordError> {
-    Ok(Bytes::from(postcard::to_extend(value, vec![FORMAT])?))
+    to_vec(FORMAT, value).map(Bytes::from)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError> {
@@ -22,7 +22,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordError
 
 /// Encodes the value in `bytes` again, after the header of `format`.
 pub(super) fn with_header<H: Serialize>(format: u8, header: &H, bytes: &[u8]) -> Result<Bytes, RecordError> {
-    let mut out = postcard::to_extend(header, vec![format])?;
+    let mut out = to_vec(format, header)?;
     out.extend_from_slice(value_of(bytes)?);
     Ok(Bytes::from(out))
 }
@@ -31,6 +31,10 @@ pub(super) fn with_header<H: Serialize>(format: u8, header: &H, bytes: &[u8]) ->
 pub(super) fn header<H: DeserializeOwned>(format: u8, bytes: &[u8]) -> Result<Option<H>, RecordError> {
     let Some(rest) = bytes.strip_prefix(&[format]) else { return Ok(None) };
     Ok(Some(postcard::take_from_bytes(rest)?.0))
+}
+
+fn to_vec<T: Serialize>(format: u8, value: &T) -> Result<Vec<u8>, RecordError> {
+    postcard::to_vec(&(format, value)).map_err(|e| RecordError::internal(model::Error::internal(e)))
 }
 
 fn value_of(bytes: &[u8]) -> Result<&[u8], RecordError> {

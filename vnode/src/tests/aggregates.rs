@@ -7,7 +7,7 @@ use query::ast::Statement;
 use query::engine::{Engine, EngineSettings, QueryRequest};
 use query::plan::{Relations, Session, relations_named};
 use query::source::{Relation, RelationKind};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;

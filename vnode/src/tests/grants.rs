@@ -8,7 +8,7 @@ use query::parser::{ParseOptions, parse_with};
 use query::plan::{Relations, Session, relations_named};
 use query::source::{Relation, RelationKind, RestrictedSource};
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;

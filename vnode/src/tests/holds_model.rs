@@ -4,7 +4,7 @@
 //! gap exactly if it has lost a message.
 
 use model::{Clock as _, Code, Version};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::full_disk::FullDisk;

@@ -64,13 +64,13 @@ impl metrics::Recorder for Watched {
 
     fn register_counter(&self, key: &Key, _: &metrics::Metadata<'_>) -> Counter {
         let mut counters = self.counters.lock();
-        Counter::from_arc(Arc::clone(counters.entry(key.name().to_owned()).or_default()))
+        Counter::from_arc(Arc::<AtomicU64>::clone(counters.entry(key.name().to_owned()).or_default()))
     }
 
     fn register_gauge(&self, key: &Key, _: &metrics::Metadata<'_>) -> Gauge {
         let labels: Vec<_> = key.labels().map(|label| format!("{}={}", label.key(), label.value())).collect();
         let name = format!("{} {}", key.name(), labels.join(" "));
-        Gauge::from_arc(Arc::clone(self.gauges.lock().entry(name).or_default()))
+        Gauge::from_arc(Arc::<AtomicU64>::clone(self.gauges.lock().entry(name).or_default()))
     }
 
     fn register_histogram(&self, _: &Key, _: &metrics::Metadata<'_>) -> Histogram {

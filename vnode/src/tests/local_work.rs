@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::TypeCheck;
 use query::engine::{Engine, EngineSettings};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::aggregates::answer;

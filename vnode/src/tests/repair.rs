@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Code, DnodeId};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal_sim::{Op, SimFault};
 

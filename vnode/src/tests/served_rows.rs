@@ -1,7 +1,7 @@
 //! After a crash the row numbers skip only what a client may hold, and never less.
 
 use model::Version;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal_sim::{Op, SimDisk, SimFault};
 

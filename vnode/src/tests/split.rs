@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Code, DnodeId, Version};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::row_numbers::kill;

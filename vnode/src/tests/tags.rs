@@ -7,7 +7,7 @@ use query::parser::parse_expr;
 use query::plan::{Session, plan_delete};
 use query::source::{Relation, RelationKind, TableFilter, TableListRequest};
 use rand::seq::IndexedRandom as _;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
@@ -181,7 +181,7 @@ async fn run(seed: u64) {
             _ => {}
         }
         let stable = vnode.stable(METER).unwrap();
-        let mut conditions: Vec<_> = CONDITIONS.choose_multiple(&mut chance, 4).copied().collect();
+        let mut conditions: Vec<_> = CONDITIONS.sample(&mut chance, 4).copied().collect();
         if stable.schema.tag("grid").is_some() {
             conditions.extend(["grid = 3", "grid IS NULL AND zone < 3"]);
         }

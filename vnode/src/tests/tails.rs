@@ -1,7 +1,7 @@
 //! A reader by row number fails, and an offset is out of range, exactly if retention has deleted a message from its position on.
 
 use model::{Code, Version};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::cluster::{Cluster, NODES, eventually};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::Code;
 use query::engine::{Engine, EngineSettings};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use wal_sim::{Op, SimDisk, SimFault};
 

@@ -203,7 +203,7 @@ fn unscaled(word: Word, divisor: f32) -> Word {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

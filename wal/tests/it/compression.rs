@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal::{
     Damage, DumpFilter, ExportedLog, Fault, NewRecord, Options, ReadMode, Retention, SchemaKey, SegmentState,

@@ -116,7 +116,7 @@ fn every_bit_of_every_file() {
 
 #[test]
 fn overwritten_ranges_are_detected_or_harmless() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
     let files = log();
     for round in 0..3000 {

@@ -1,6 +1,6 @@
 //! The end of the log: a missing last segment is detected, and versions are not reused after a power loss.
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use wal::repair::plan;
 use wal::{Disk, Kind, Options, Version, Wal};
 use wal_sim::{Op, SimDisk, SimFault};

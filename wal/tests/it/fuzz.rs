@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal::StdDisk;
 use wal::disk::{Disk, read_file};

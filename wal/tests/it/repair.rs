@@ -160,7 +160,7 @@ fn every_file_missing() {
 
 #[test]
 fn two_faults_at_once() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(2);
     let files = log();
     for round in 0..4000 {

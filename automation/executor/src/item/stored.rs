@@ -69,7 +69,7 @@ impl Item {
             json: if self.kind == Kind::Meta { source.json.clone() } else { String::new() },
             columns: layout.columns.iter().enumerate().map(column).collect(),
         };
-        postcard::to_extend(&stored, vec![FORMAT]).ok()
+        postcard::to_vec(&(FORMAT, stored)).ok()
     }
 
     /// Reads the result of [`Self::to_body`], for a retry.

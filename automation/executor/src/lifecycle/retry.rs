@@ -172,7 +172,7 @@ mod tests {
     use async_trait::async_trait;
     use parking_lot::Mutex;
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use tokio::sync::watch;
     use tokio::time::sleep;
 

@@ -47,7 +47,7 @@ pub(super) fn build(setup: &mut Setup<'_>, settings: &Arc<Settings>) -> Result<B
         settings: Arc::clone(settings),
         topic: for_messages(TOPIC_KEY, &topic),
         key: Template::read(fields, "keyPattern")?,
-        header_charset: Some(Charset::parse(fields)?).filter(|_| has_headers),
+        header_charset: has_headers.then_some(Charset::parse(fields)?),
         client: Lazy::new(),
     }))
 }

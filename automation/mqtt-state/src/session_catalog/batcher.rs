@@ -8,7 +8,7 @@ use mnode::{MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey, 
 use model::mqtt::Filter;
 use model::{Code, Error, Result, Version};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::sync::{Notify, oneshot};
 
 /// A batch takes no further change once it has this size.

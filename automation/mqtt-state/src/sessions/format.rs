@@ -123,9 +123,9 @@ struct MessageHeader<'a> {
 impl State {
     pub fn encode(&self) -> Result<Vec<u8>> {
         let bytes = match (self.retained.is_empty(), self.spans.is_empty()) {
-            (true, true) => postcard::to_stdvec(&(VERSION, self)),
-            (false, true) => postcard::to_stdvec(&(VERSION, self, &self.retained)),
-            (_, false) => postcard::to_stdvec(&(VERSION, self, &self.retained, &self.spans)),
+            (true, true) => postcard::to_vec(&(VERSION, self)),
+            (false, true) => postcard::to_vec(&(VERSION, self, &self.retained)),
+            (_, false) => postcard::to_vec(&(VERSION, self, &self.retained, &self.spans)),
         };
         bytes.map_err(Error::internal)
     }
@@ -151,7 +151,7 @@ impl State {
 
 impl PayloadCopies {
     pub fn encode(&self) -> Result<Vec<u8>> {
-        postcard::to_stdvec(&(VERSION, self)).map_err(Error::internal)
+        postcard::to_vec(&(VERSION, self)).map_err(Error::internal)
     }
 
     /// `None` for a row that the server has not written.
@@ -177,15 +177,16 @@ pub(super) fn encode_message(message: &Message) -> Result<Bytes> {
         expiry_sec: properties.expiry_sec,
     };
     let room = message.topic.len() + message.client_id.len() + message.payload.len() + 32;
-    let mut bytes = postcard::to_extend(&header, Vec::with_capacity(room)).map_err(Error::internal)?;
+    let mut bytes = Vec::with_capacity(room);
+    postcard::to_extend(&header, &mut bytes).map_err(Error::internal)?;
     bytes.extend_from_slice(&message.payload);
     Ok(bytes.into())
 }
 
 /// `message` is from [`encode_message`].
 pub(super) fn encode_copy(options: &CopyOptions, message: &[u8]) -> Result<Bytes> {
-    let room = Vec::with_capacity(message.len() + 4 + 5 * options.subscription_ids.len());
-    let mut bytes = postcard::to_extend(&(VERSION, options), room).map_err(Error::internal)?;
+    let mut bytes = Vec::with_capacity(message.len() + 4 + 5 * options.subscription_ids.len());
+    postcard::to_extend(&(VERSION, options), &mut bytes).map_err(Error::internal)?;
     bytes.extend_from_slice(message);
     Ok(bytes.into())
 }
@@ -208,7 +209,7 @@ pub(super) fn is_retained_copy(options: &CopyOptions, message: &[u8]) -> bool {
 
 /// A copy of a shared message.
 pub(super) fn encode_reference(options: &CopyOptions, reference: Reference) -> Result<Bytes> {
-    postcard::to_stdvec(&(REFERENCE_VERSION, reference, options)).map(Bytes::from).map_err(Error::internal)
+    postcard::to_vec(&(REFERENCE_VERSION, reference, options)).map(Bytes::from).map_err(Error::internal)
 }
 
 /// `None` for a row that is not from [`encode_reference`].

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use mnode::MqttSessionId;
 use model::{Code, DatabaseInfo, Error, Result, VgroupId};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::LeaderService;
 use routing::layout::successors;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};

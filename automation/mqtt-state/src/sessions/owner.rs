@@ -14,7 +14,7 @@ use metrics::counter;
 use mnode::{MqttSession, MqttSessionId, MqttSessions};
 use model::{Clock as _, Code, Error, Result, TableUid, VgroupId};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::PendingWrite;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -259,7 +259,7 @@ impl Owner {
     /// Whether the vnode should be flushed now.
     pub fn take_flush(&self) -> bool {
         let reset = |opened: u64| (opened >= OPENED_PER_FLUSH).then_some(0);
-        self.shared.opened_since_flush.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reset).is_ok()
+        self.shared.opened_since_flush.try_update(Ordering::Relaxed, Ordering::Relaxed, reset).is_ok()
     }
 
     /// Makes the task run a round.

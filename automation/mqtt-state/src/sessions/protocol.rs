@@ -239,7 +239,7 @@ impl From<Closed> for Error {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes> {
-    postcard::to_stdvec(value).map(Bytes::from).map_err(Error::internal)
+    postcard::to_vec(value).map(Bytes::from).map_err(Error::internal)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {

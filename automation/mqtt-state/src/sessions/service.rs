@@ -11,7 +11,7 @@ use mnode::{MqttSession, MqttSessionId, MqttSessionKey};
 use model::mqtt::DATABASE;
 use model::{Code, DatabaseInfo, Result, TableInfo, TableKind, VgroupId};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::{LeaderService, Leaders};
 use system_logs::SystemLogs;
 

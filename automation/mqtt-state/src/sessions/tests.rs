@@ -6,7 +6,7 @@ use bytes::Bytes;
 use mnode::MqttSessionId;
 use model::mqtt::Message;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::format::{Connection, ConnectionId, CopyOptions, State, decode_copy, encode_message};
 use super::ledger::{Changes, Ledger, Now};

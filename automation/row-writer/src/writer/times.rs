@@ -78,7 +78,7 @@ impl TableTimes {
         };
         let add = |before| Some(elapsed_ns.saturating_add(lead_ns(before)));
         let (Ok(before) | Err(before)) =
-            self.caught_up_ns.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+            self.caught_up_ns.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         let before_ns = before.saturating_sub(elapsed_ns).max(0);
         Admission {
             wait: Duration::from_nanos((lead_ns(before) - LEAD_MAX_NS).min(before_ns).max(0).unsigned_abs()),

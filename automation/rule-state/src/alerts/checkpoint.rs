@@ -74,7 +74,7 @@ impl Checkpoint {
         let details = Vec::from_iter(tables.iter().map(|table| &table.detail));
         let bounds = (extension.latest.reached, Vec::<(&str, i64)>::new());
         let messages = ((offsets, settled_ns, tables), (EXTENSION_FORMAT, extension, details, bounds));
-        postcard::to_extend(&messages, vec![FORMAT]).map_err(Error::internal)
+        postcard::to_vec(&(FORMAT, messages)).map_err(Error::internal)
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {

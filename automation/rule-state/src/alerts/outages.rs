@@ -56,7 +56,7 @@ impl Outages {
 
     /// The stored form, with the last time at which the alerts ran.
     pub fn encode(&self, alive_ns: i64) -> Result<Vec<u8>> {
-        postcard::to_extend(&(alive_ns, self), vec![FORMAT]).map_err(Error::internal)
+        postcard::to_vec(&(FORMAT, alive_ns, self)).map_err(Error::internal)
     }
 
     pub fn decode(bytes: &[u8]) -> Option<(i64, Self)> {

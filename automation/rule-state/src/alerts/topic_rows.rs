@@ -23,12 +23,12 @@ const READ_NS: i64 = 10_000_000;
 pub(super) struct Fault {
     /// Set if only this topic cannot be read, so that the other alerts can go on without it.
     pub topic: Option<TopicId>,
-    pub error: Error,
+    pub error: Box<Error>,
 }
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        Self { topic: None, error }
+        Self { topic: None, error: Box::new(error) }
     }
 }
 
@@ -63,7 +63,7 @@ impl RowReader<'_> {
                 Ok(None) => return Ok(None),
                 Err(error) => {
                     self.vnode.log_end().await?;
-                    return Err(Fault { topic: Some(source.definition.topic.id), error });
+                    return Err(Fault { topic: Some(source.definition.topic.id), error: Box::new(error) });
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::rules::{Originator, Reply};
 use model::{Code, Error, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::relay::rpc::DeviceRequest;
 
 use crate::service::RuleState;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use engine::service::CheckedStable;
 use model::rules::CallId;
 use model::{Code, Error, Result};
-use rand::TryRngCore as _;
-use rand::rngs::OsRng;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
 use routing::LeaderService;
 use routing::layout::vgroup_for;
 use tokio::sync::{mpsc, oneshot};
@@ -117,7 +117,7 @@ impl RuleState {
 
 /// Runs until the service is dropped.
 async fn send_changes<T: StateTable>(rules: Weak<RuleState>, mut queue: mpsc::Receiver<QueuedChange>) {
-    let (producer, mut batch) = (OsRng.try_next_u64().map_err(Error::internal), Vec::new());
+    let (producer, mut batch) = (SysRng.try_next_u64().map_err(Error::internal), Vec::new());
     for number in 1..u64::MAX {
         if batch.is_empty() && queue.recv_many(&mut batch, BATCH_MAX).await == 0 {
             return;

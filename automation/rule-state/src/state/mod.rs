@@ -110,10 +110,10 @@ fn locate<T: StateTable>(rules: &RuleState) -> Result<CheckedStable> {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
-    postcard::to_stdvec(value).map_err(Error::internal)
+    postcard::to_vec(value).map_err(Error::internal)
 }
 
-pub(crate) fn malformed(cause: postcard::Error) -> Error {
+pub(crate) fn malformed(cause: impl std::fmt::Display) -> Error {
     Error::with(Code::BadRequest, format_args!("call about rule state: {cause}"))
         .hint("run the same release on every node")
 }

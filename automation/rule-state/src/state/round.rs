@@ -11,8 +11,8 @@ use futures::future::try_join_all;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Precision, Result, StableInfo, TableUid, Value, VgroupId};
 use proto::write::{TableName, TableRun, WriteBlock};
-use rand::TryRngCore as _;
-use rand::rngs::OsRng;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
 use routing::PendingWrite;
 use routing::layout::vgroup_for;
 use vnode::{ChangeAttempt, WriteId, WriteRequest};
@@ -71,7 +71,7 @@ impl<'a, T: StateTable> Round<'a, T> {
         let loaded = match loaded.filter(|loaded| loaded.tenure == tenure) {
             Some(loaded) => loaded,
             None => {
-                let producer = OsRng.try_next_u64().map_err(Error::internal)?;
+                let producer = SysRng.try_next_u64().map_err(Error::internal)?;
                 let (last_write, table) = (WriteId { producer, sequence: 0 }, T::load(rules).await?);
                 let mut resends = Resends::new();
                 let receipts = match tenure.receipts {

@@ -59,13 +59,15 @@ impl Heap {
     /// Frees what only the runtime still holds, and returns whether that was everything.
     fn empty(&self) -> bool {
         // Promise jobs hold objects and cannot be discarded. Without time, memory and stack they fail, and queue no others.
-        self.timer.has_expired.set(true);
-        self.runtime.set_memory_limit(1);
-        self.runtime.set_max_stack_size(1);
-        while !matches!(
-            self.runtime.execute_pending_job().map_err(|job| job.0.with(|ctx| drop(ctx.catch()))),
-            Ok(false)
-        ) {}
+        if self.runtime.is_job_pending() {
+            // They can be run only through a context.
+            self.runtime.set_memory_limit(usize::MAX);
+            let Ok(context) = Context::base(&self.runtime) else { return false };
+            self.timer.has_expired.set(true);
+            self.runtime.set_memory_limit(1);
+            self.runtime.set_max_stack_size(1);
+            context.with(|ctx| while ctx.drain_jobs().is_err() {});
+        }
         self.runtime.run_gc();
         self.runtime.memory_usage().obj_count <= self.own_objects
     }

@@ -8,7 +8,7 @@ use change_tasks::{Restart, Signal};
 use engine::Engine;
 use model::stream::{Stream, StreamId};
 use model::{Backoff, Clock as _, Code, Error, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::sync::{mpsc, watch};
 
 use super::checkpoint::{Checkpointer, Request, Settled};

@@ -10,7 +10,7 @@ use super::trace::Trace;
 use super::{assert_bytes, assert_lines};
 
 /// Decodes bytes and encodes the value again.
-type RoundTrip = fn(&[u8]) -> postcard::Result<Vec<u8>>;
+type RoundTrip = fn(&[u8]) -> Result<Vec<u8>, Box<dyn std::error::Error>>;
 
 /// The messages or records of one protocol.
 #[derive(Debug)]
@@ -38,9 +38,9 @@ impl Types {
     #[must_use]
     pub fn postcard<T: Serialize + DeserializeOwned>(mut self, label: &'static str) -> Self {
         for value in self.trace.explore::<T>(label, false) {
-            self.samples.push((label.to_owned(), postcard::to_stdvec(&value).unwrap()));
+            self.samples.push((label.to_owned(), postcard::to_vec(&value).unwrap()));
         }
-        let round_trip: RoundTrip = |bytes| postcard::to_stdvec(&postcard::from_bytes::<T>(bytes)?);
+        let round_trip: RoundTrip = |bytes| Ok(postcard::to_vec(&postcard::from_bytes::<T>(bytes)?)?);
         assert!(self.round_trips.insert(label, round_trip).is_none(), "{label} is added twice");
         self
     }

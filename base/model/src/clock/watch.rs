@@ -92,7 +92,7 @@ impl ClockWatch {
     pub fn resume(&mut self, record: Option<ClockRecord>) -> Option<ClockEvent> {
         let Some(record) = record else {
             self.pause();
-            return Some(ClockEvent::Unrecorded).filter(|_| self.grace_ns > 0);
+            return (self.grace_ns > 0).then_some(ClockEvent::Unrecorded);
         };
         let by_ns = self.record.wall_ns.saturating_sub(record.wall_ns);
         self.record = ClockRecord { wall_ns: self.record.wall_ns, ..record };

@@ -43,7 +43,7 @@ pub fn of_source(messages: &Messages, index: usize, error: &Error) -> Result<Eve
         }),
         headers: messages.headers(index).map(|(name, value)| (name.to_owned(), value.to_vec())).collect(),
     };
-    let body = postcard::to_extend(&body, vec![FORMAT]).map_err(Error::internal)?;
+    let body = postcard::to_vec(&(FORMAT, body)).map_err(Error::internal)?;
     Ok(letter(message, error, Some(body)))
 }
 

@@ -27,7 +27,7 @@ impl Queued {
     pub fn encode_up_to(&self, limit: usize) -> Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(self.message.data.len() + 192);
         bytes.push(FORMAT);
-        let bytes = postcard::to_extend(self, bytes).map_err(Error::internal)?;
+        postcard::to_extend(self, &mut bytes).map_err(Error::internal)?;
         if bytes.len() > limit {
             let size = bytes.len();
             let detail = format!("the message is too large to store: bytes={size} limit={limit}");

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// The same in every run; each meter adds its number.
 const SEED: u64 = 0x7469_6465;

@@ -16,7 +16,7 @@ struct Failing {
 impl Failing {
     fn step(&self) -> Result<()> {
         let stepped =
-            self.steps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+            self.steps_left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         stepped.map(drop).map_err(|_| Error::of(Code::Io))
     }
 

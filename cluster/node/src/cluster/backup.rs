@@ -13,8 +13,9 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
 use model::{ClusterLevel, Code, DnodeId, Error, Result, Version, VgroupId};
 use parking_lot::Mutex;
-use rand::rngs::OsRng;
-use rand::{Rng as _, TryRngCore as _};
+use rand::RngExt as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use routing::{FileRange, MNODE_GROUP, Snapshot, SnapshotContents, Snapshots, VnodeRouter as _};
 use serde::{Deserialize, Serialize};
 
@@ -143,7 +144,7 @@ impl PeerHandler for ClusterSnapshots {
             match decode(&requests.next().await.ok_or_else(|| malformed("no backup request"))??)? {
                 Request::Take { group } => {
                     let snapshot = self.take_here(group).await?;
-                    let id: u64 = OsRng.unwrap_err().random();
+                    let id: u64 = UnwrapErr(SysRng).random();
                     let mut held_for_peers = self.held_for_peers.lock();
                     held_for_peers.retain(|_, snapshot| snapshot.strong_count() > 0);
                     held_for_peers.insert(id, Arc::downgrade(&snapshot));

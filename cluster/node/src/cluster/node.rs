@@ -11,8 +11,9 @@ use model::cold::ColdCollect as _;
 use model::{Clock, ClusterLevel, Code, DnodeId, Error, Result, SharedLevel};
 use parking_lot::Mutex;
 use raft::{Network, Replication};
-use rand::rngs::OsRng;
-use rand::{Rng as _, TryRngCore as _};
+use rand::RngExt as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use routing::relay::MqttRelay;
 use routing::{Components, MNODE_GROUP, SystemClock};
 use tokio::sync::watch;
@@ -549,7 +550,7 @@ fn open_metadata<'a>(
 
 /// Positive also as the BIGINT of SHOW CLUSTER.
 fn random_id() -> u64 {
-    OsRng.unwrap_err().random_range(1..=i64::MAX).cast_unsigned()
+    UnwrapErr(SysRng).random_range(1..=i64::MAX).cast_unsigned()
 }
 
 /// Repeats `attempt` for up to [`JOIN_TIMEOUT`] while its errors are temporary.

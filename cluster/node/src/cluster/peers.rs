@@ -12,7 +12,7 @@ use futures::{StreamExt as _, stream};
 use mnode::{Metadata, MqttSessions};
 use model::{Backoff, Code, DnodeId, Error, Result, Version, VgroupId};
 use raft::Network;
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::{CatalogCache, MNODE_GROUP};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use mnode::Metadata;
 use model::{Backoff, Code, DnodeId, Error, Result, VgroupId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::ClusterView as _;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, MissedTickBehavior};

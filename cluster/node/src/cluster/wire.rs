@@ -35,7 +35,7 @@ pub(crate) trait PeerHandler: Send + Sync {
 }
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Bytes> {
-    let encoded = postcard::to_stdvec(value);
+    let encoded = postcard::to_vec(value);
     encoded.map(Bytes::from).map_err(|e| Error::internal("cannot encode a peer message").caused_by(e))
 }
 

@@ -34,7 +34,7 @@ pub(super) struct Faults {
 impl Faults {
     /// Whether it happens this time.
     fn hits(count: &AtomicI64) -> bool {
-        count.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| (n > 0).then(|| n - 1)).is_ok()
+        count.try_update(Ordering::SeqCst, Ordering::SeqCst, |n| (n > 0).then(|| n - 1)).is_ok()
     }
 
     pub(super) fn syncs(&self) -> u64 {

@@ -290,7 +290,7 @@ async fn a_checkpoint_is_where_the_next_start_begins() -> Result<()> {
     group.close().await?;
 
     // Through bytes, as its owner stores it.
-    let checkpoint = postcard::from_bytes(&postcard::to_stdvec(&checkpoint).unwrap()).unwrap();
+    let checkpoint = postcard::from_bytes(&postcard::to_vec(&checkpoint).unwrap()).unwrap();
     let (group, state) =
         bench.open_from(Seen(stored.0[stored.0.len() - 1..].to_vec()), Some(checkpoint)).await?;
     assert_eq!(state.read().bodies().last().unwrap(), "behind");

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Result};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use wal::{Retention, SchemaBlock, SchemaKey};
 use wal_sim::{Op, SimDisk, SimFault};

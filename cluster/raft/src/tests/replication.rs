@@ -41,6 +41,20 @@ async fn followers_store_flags_schemas_and_the_time_of_the_leader() -> Result<()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restarted_follower_applies_a_log_of_several_batches() -> Result<()> {
+    let mut cluster = Cluster::of_three().await;
+    for n in 0..20_u8 {
+        cluster.group(1).propose(data(vec![n; 200_000])).await?;
+    }
+    cluster.converge().await;
+    cluster.crash(3, 0);
+    cluster.write(1).await;
+    cluster.open(3).await?;
+    assert_eq!(cluster.converge().await.bodies().len(), 21);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_acknowledged_record_survives_power_loss_on_all_nodes() -> Result<()> {
     for seed in 0..4 {
         let mut cluster = Cluster::of_three().await;

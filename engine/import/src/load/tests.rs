@@ -212,7 +212,7 @@ fn runs_of_short_numbers_and_words_are_detected_like_single_cells() {
         ["1", "-20", "007", "0.125", "1.200", "1,5", "12345678", "", "ok", "TRUE", "faux", "NA", "\"3\""];
     for seed in 0..100 {
         let mut random = StdRng::seed_from_u64(seed);
-        let some: Vec<_> = cells.choose_multiple(&mut random, 3).copied().collect();
+        let some: Vec<_> = cells.sample(&mut random, 3).copied().collect();
         let row = |time: i64| {
             format!("{time};{}\n", pick(&mut random, &some[..1 + usize::from(seed % 2 == 0)], &some))
         };
@@ -250,7 +250,7 @@ fn usual_cells_are_read_as_by_the_general_rules() {
     let types = [BigInt, Bool, Double, Float, Int, Timestamp, TinyInt, UBigInt, USmallInt];
     for seed in 0..300 {
         let mut random = StdRng::seed_from_u64(seed);
-        let some: Vec<_> = cells.choose_multiple(&mut random, 3).collect();
+        let some: Vec<_> = cells.sample(&mut random, 3).collect();
         let column: Vec<_> = (0..12).map(|_| some.choose(&mut random).unwrap()).collect();
         let flags =
             ["", "--decimal ,", "--tz Europe/Berlin", "--time-format unix"].choose(&mut random).unwrap();

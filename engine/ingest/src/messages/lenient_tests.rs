@@ -1,7 +1,7 @@
 //! The lenient syntax of the device API.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use super::tests::shown;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{DataType, Precision, StableInfo, TableSchema, TableUid, Zone};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use super::tolerant_json::Syntax;

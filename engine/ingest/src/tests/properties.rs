@@ -6,7 +6,7 @@ use model::DataType::{BigInt, Bool, Double, Int, NChar, TinyInt, UBigInt, UInt, 
 use model::DecimalText;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::{stored_column, written_name};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::Result;
-use rand::Rng as _;
+use rand::RngExt as _;
 use vnode::{ClaimMode, Fence, TableDdl};
 
 use super::Object;

@@ -82,7 +82,7 @@ impl KeySet {
                 _ => runs.push((1, distance, key.number, &key.text)),
             }
         }
-        let encoded = postcard::to_stdvec(&runs).map_err(Error::internal)?;
+        let encoded = postcard::to_vec(&runs).map_err(Error::internal)?;
         self.bytes += BLOCK_BYTES + first.text.len() + encoded.len();
         self.blocks.insert(first.clone(), encoded.into());
         Ok(())
@@ -94,7 +94,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

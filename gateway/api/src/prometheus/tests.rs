@@ -3,7 +3,7 @@ use std::sync::Arc;
 use model::{Code, DataType, StableInfo, TableSchema, TableUid};
 use prost::Message as _;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::matcher::selectors;
 use super::metric::Metric;

@@ -5,7 +5,7 @@ use chrono::DateTime;
 use mnode::{ContinuousStatus, MissedRange};
 use model::{Code, Error};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::progress::{MISSED_MAX, Now, Progress, Step};
 use super::stored::parse;

@@ -26,7 +26,7 @@ use mnode::KafkaMapping;
 use model::Error;
 use model::source_pack::Outcome;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use services::Services;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use model::{Code, Error};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use routing::relay::{RelayReply, RelayRequest, RelayTransport};
 
 use super::member::HELD_BYTES_MAX;

@@ -107,7 +107,7 @@ impl Output {
         match refusal.filter(|_| self.version == Version::V5) {
             None => self.bytes.extend([header, 2, high, low]),
             Some(refusal) => {
-                let why = Some(refusal).filter(|_| self.wants_reasons);
+                let why = self.wants_reasons.then_some(refusal);
                 // Clients treat a code that the standard does not list for the packet as a protocol error.
                 let reason = match refusal.reason {
                     Reason::PacketTooLarge => Reason::QuotaExceeded,

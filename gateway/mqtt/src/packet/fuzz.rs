@@ -3,7 +3,7 @@
 use mqtt_protocol_core::mqtt::packet::{v3_1_1 as v3, v5_0 as v5};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

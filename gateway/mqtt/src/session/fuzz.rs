@@ -1,6 +1,6 @@
 //! Drives sessions with random input. `FUZZ_CASES` sets the number of cases, and `FUZZ_SEED` the first seed.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 

@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WebSocketStream<S> {
 mod tests {
     use futures::FutureExt as _;
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex, join};
 
     use super::*;

@@ -194,7 +194,7 @@ fn a_snapshot_holds_the_sessions_and_differs_only_by_later_changes() {
 /// Releases of `imbl` before 7.0.2 omit changes that follow a shared subtree.
 #[test]
 fn the_changes_between_copies_are_complete() {
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     let mut random = rand::rngs::StdRng::seed_from_u64(7);
     let mut map: OrdMap<u32, u8> = (0..3_000_u32).step_by(2).map(|key| (key, 0_u8)).collect();
     for round in 0..300 {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::grant::{Comparison, Constant, Operand};
 use model::{ClusterLevel, DataType, DatabaseOptions, SqlDialect, Version};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::spec::{Access, ColumnSpec, DatabaseSpec, Grant, StableSpec};

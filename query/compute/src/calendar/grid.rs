@@ -365,7 +365,7 @@ mod tests {
 
     #[test]
     fn periodic_starts_equal_the_general_ones() {
-        use rand::{Rng as _, SeedableRng as _};
+        use rand::{RngExt as _, SeedableRng as _};
 
         let mut random = rand::rngs::StdRng::seed_from_u64(55);
         for (interval, offset) in

@@ -81,7 +81,7 @@ impl SpillSpace {
         }
         let bytes_max = self.settings.bytes_max;
         let add = |used: u64| used.checked_add(bytes).filter(|used| *used <= bytes_max);
-        if self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             let text = format!("spill files of running queries exceed query_spill_bytes={bytes_max}");
             return Err(
                 Error::with(Code::NoDiskSpace, text).hint("narrow the query, or raise query_spill_bytes")

@@ -54,7 +54,7 @@ enum Reply {
 /// `scan` must have no predicates. Its top N is left out, since a scan may always return more.
 pub(super) fn encode_request(task: WireTask, scan: ScanParts) -> DfResult<Vec<u8>> {
     let ScanParts { request, reading, tag_ids, .. } = scan;
-    let bounds = request.bounds.as_ref().map(postcard::to_stdvec).transpose().map_err(malformed)?;
+    let bounds = request.bounds.as_ref().map(postcard::to_vec).transpose().map_err(malformed)?;
     let request = Request {
         task,
         reading,
@@ -69,7 +69,9 @@ pub(super) fn encode_request(task: WireTask, scan: ScanParts) -> DfResult<Vec<u8
         limit: request.limit,
         as_of: request.as_of,
     };
-    postcard::to_extend(&request, bounds.unwrap_or_default()).map_err(malformed)
+    let mut bytes = bounds.unwrap_or_default();
+    postcard::to_extend(&request, &mut bytes).map_err(malformed)?;
+    Ok(bytes)
 }
 
 pub(super) fn decode_request(bytes: &[u8], is_bounded: bool) -> DfResult<(WireTask, ScanParts)> {
@@ -103,7 +105,7 @@ pub(super) fn decode_request(bytes: &[u8], is_bounded: bool) -> DfResult<(WireTa
 
 /// The message for [`RESTRICTED_PATH`]. It has uids, because another user's table can take over a name.
 pub(super) fn encode_restricted(tables: &TableUids, mut request: Vec<u8>) -> DfResult<Vec<u8>> {
-    let mut bytes = postcard::to_stdvec(tables).map_err(malformed)?;
+    let mut bytes = postcard::to_vec(tables).map_err(malformed)?;
     bytes.append(&mut request);
     Ok(bytes)
 }
@@ -114,14 +116,14 @@ pub(super) fn decode_restricted(bytes: &[u8]) -> DfResult<(TableUids, &[u8])> {
 }
 
 pub(super) fn encode_rows(batch: &RecordBatch) -> Result<Vec<u8>> {
-    let header = postcard::to_stdvec(&Reply::Rows).map_err(Error::internal)?;
+    let header = postcard::to_vec(&Reply::Rows).map_err(Error::internal)?;
     let mut writer = StreamWriter::try_new(header, &batch.schema()).map_err(Error::internal)?;
     writer.write(batch).map_err(Error::internal)?;
     writer.into_inner().map_err(Error::internal)
 }
 
 pub(super) fn encode_end(outcome: Result<()>) -> Result<Vec<u8>> {
-    postcard::to_stdvec(&Reply::End(outcome)).map_err(Error::internal)
+    postcard::to_vec(&Reply::End(outcome)).map_err(Error::internal)
 }
 
 /// `None` at the end of a complete scan. Fails with the error of one that failed.

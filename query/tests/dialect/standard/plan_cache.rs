@@ -3,7 +3,7 @@
 use model::Zone;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::lines;
 use crate::store::{Layout, Store};

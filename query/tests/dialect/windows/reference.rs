@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::oracle::rows;
 use crate::store::{Layout, Store};

@@ -10,7 +10,7 @@ use model::{
     Origin, Result, SchemaVersion, StableInfo, VgroupId,
 };
 use query::source::VnodeSource;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom as _;
 use routing::layout::vgroup_for;
 use routing::{CatalogCache, Location, Maintenance, MetadataChange, PendingWrite, VnodeClient};
@@ -63,7 +63,7 @@ impl Client {
         Ok(Self::new(cluster, node))
     }
 
-    pub fn any(cluster: &Arc<Cluster>, random: &mut impl Rng) -> Option<Self> {
+    pub fn any(cluster: &Arc<Cluster>, random: &mut impl RngExt) -> Option<Self> {
         Some(Self::new(cluster, cluster.nodes().into_iter().choose(random)?))
     }
 

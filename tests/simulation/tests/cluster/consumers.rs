@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ::client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
 use model::Result;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use routing::MetadataChange;
 use tokio::task::JoinSet;

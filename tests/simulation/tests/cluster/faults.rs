@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mnode::ClusterChange;
 use model::{DnodeId, Version, VgroupId};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom as _;
 use rand_chacha::ChaCha8Rng;
 use routing::MNODE_GROUP;

@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use model::{DnodeId, Error, Result};
 use node::cluster::{ChannelFactory, PeerService};
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use mnode::ROOT;
 use model::{DatabaseChange, Origin, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::MetadataChange;
 use tokio::time::{Instant, sleep};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{DnodeId, Error, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::MNODE_GROUP;
 use tokio::time::{sleep, timeout};
 

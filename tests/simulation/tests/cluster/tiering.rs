@@ -10,7 +10,7 @@ use mnode::ClusterChange;
 use model::{Code, ColumnId, DatabaseChange, DnodeId, Error, Result, TableUid, Value, VgroupId};
 use node::local::tier::{TierSettings, Tiering};
 use proto::write::{TableName, TableRun, WriteBlock};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use routing::layout::vgroup_for;
 use routing::{FileRange, Maintenance, MetadataChange, ScrubStatus, VnodeClient};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join, join_all};
 use model::{DnodeId, Result};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom as _;
 use rand_chacha::ChaCha8Rng;
 use routing::MNODE_GROUP;

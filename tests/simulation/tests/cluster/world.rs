@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use model::{Code, DnodeId, Error, Result};
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::{MNODE_GROUP, MetadataChange};
 use tokio::time::{Instant, sleep, timeout};
 

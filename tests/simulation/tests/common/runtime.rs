@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Once;
 
 use model::{Code, Error, Result};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 use tracing_subscriber::fmt::format::Writer;

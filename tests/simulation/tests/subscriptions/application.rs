@@ -8,7 +8,7 @@ use std::time::Duration;
 use client::{AutoOffsetReset, Consumer, ConsumerSettings, ConsumerState, Message};
 use model::Result;
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};

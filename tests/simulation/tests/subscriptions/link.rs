@@ -15,7 +15,7 @@ use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use proto::subscription::SubscriptionService;
 use proto::v1;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};

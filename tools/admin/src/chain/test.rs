@@ -12,7 +12,7 @@ use executor::dry_run::DryRun;
 use model::integration::SecretJson;
 use model::rules::{CHAIN_LEVEL_KEY, Chain, Imported, POST_TELEMETRY, RuleCatalog, Uuid};
 use model::{Code, Error, Result, quote_name};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tool_common::connect::ConnectArgs;
 use tool_common::{Signals, note};
 

@@ -48,7 +48,7 @@ async fn write_vnode(dir: &Path) -> String {
     let attempt = ChangeAttempt { id: WriteId { producer: 9, sequence: 1 }, number: 0 };
     vnode.delete_once(attempt, delete).await.unwrap();
     vnode.close().await.unwrap();
-    format!("digest {:?}", postcard::to_stdvec(&digest).unwrap())
+    format!("digest {:?}", postcard::to_vec(&digest).unwrap())
 }
 
 fn assert_no_newer_field(message: &str, bytes: &[u8]) {

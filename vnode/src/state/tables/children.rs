@@ -424,7 +424,7 @@ impl TagValues {
 
 #[cfg(test)]
 mod finder_tests {
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

@@ -84,7 +84,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

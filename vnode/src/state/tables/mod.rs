@@ -128,7 +128,10 @@ impl Entries {
 
     fn put(&mut self, entry: TableEntry) {
         let uid = entry.info.uid;
-        let packed = entry.stable().and_then(|_| postcard::to_extend(&entry, Vec::with_capacity(128)).ok());
+        let packed = entry.stable().and_then(|_| {
+            let mut bytes = Vec::with_capacity(128);
+            postcard::to_extend(&entry, &mut bytes).ok().map(|()| bytes)
+        });
         self.packed.insert(uid, packed.as_deref().unwrap_or_default());
         match packed {
             Some(_) => self.whole.remove(&uid),
@@ -391,7 +394,7 @@ impl Tables {
     pub(crate) fn packed(&self, uid: TableUid) -> Option<Cow<'_, [u8]>> {
         match self.entries.packed.get(uid)? {
             [] => {
-                let bytes = self.entries.whole.get(&uid).and_then(|entry| postcard::to_stdvec(entry).ok());
+                let bytes = self.entries.whole.get(&uid).and_then(|entry| postcard::to_vec(entry).ok());
                 self.entries.required(bytes, IS_WHOLE).map(Cow::Owned)
             }
             bytes => Some(Cow::Borrowed(bytes)),

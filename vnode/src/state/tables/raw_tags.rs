@@ -136,7 +136,7 @@ mod tests {
             Value::Bytes(vec![200; 300]),
         ];
         for value in values {
-            let mut bytes = postcard::to_stdvec(&value).unwrap();
+            let mut bytes = postcard::to_vec(&value).unwrap();
             assert_eq!(value == Value::Null, bytes == RawTags::NULL);
             bytes.extend([1, 2, 3]);
             let mut cursor = Cursor(&bytes);

@@ -119,7 +119,7 @@ impl FoundTables {
 
     /// Adds a table. Tags that are missing at the end of `tags` are NULL.
     pub(crate) fn push(&mut self, name: &str, tags: &[Value]) -> Result<()> {
-        self.push_encoded(name.as_bytes(), |place| postcard::to_stdvec(tags.get(place)?).ok())
+        self.push_encoded(name.as_bytes(), |place| postcard::to_vec(tags.get(place)?).ok())
     }
 
     /// Adds a table. `encoded` returns the postcard encoding of the tag at an index.
@@ -334,7 +334,7 @@ mod tests {
         ];
         let (keys, positions) = ([2_u16, 3, 0, 1, 2, 0], [0_usize, 2, 3, 4, 5]);
         let keyed = values.each_ref().map(|values| {
-            let values = values.iter().map(|value| postcard::to_stdvec(value).unwrap().into_boxed_slice());
+            let values = values.iter().map(|value| postcard::to_vec(value).unwrap().into_boxed_slice());
             Arc::new(KeyedTag { values: values.collect(), keys: keys.to_vec() })
         });
         let [mut found, mut expected] = [(); 2].map(|()| FoundTables::new(&[0, 1]));

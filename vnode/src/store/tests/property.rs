@@ -176,7 +176,7 @@ impl World {
 
     fn some_tables(&mut self) -> Vec<TableUid> {
         let count = self.rng.random_range(1..=self.alive.len());
-        self.alive.choose_multiple(&mut self.rng, count).copied().collect()
+        self.alive.sample(&mut self.rng, count).copied().collect()
     }
 
     fn write(&mut self) {

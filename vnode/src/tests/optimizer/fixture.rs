@@ -10,7 +10,7 @@ use query::engine::QueryRequest;
 use query::insert::{InsertCatalog, InsertContext, InsertTarget, TargetKind, parse_insert};
 use query::plan::{Relations, Session, relations_named};
 use query::source::{Relation, RelationKind, TimeRange};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 

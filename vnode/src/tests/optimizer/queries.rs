@@ -1,6 +1,6 @@
 //! Random queries, each with exactly one right answer.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 

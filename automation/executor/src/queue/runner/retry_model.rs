@@ -10,7 +10,7 @@ use model::rules::SubmitStrategy::*;
 use model::rules::{Chain, Message, QueueSettings, RuleCatalog, Uuid};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rules::{Context, Node, NodeType, NodeTypes, Output, ScriptSettings};
 use serde_json::{Value, json};
 use tokio::sync::watch;

@@ -168,7 +168,7 @@ mod tests {
     use model::Version;
     use model::backup::{version_after_restore, version_of_restore};
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::super::position::RowId;
     use super::*;

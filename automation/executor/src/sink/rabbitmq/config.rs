@@ -78,7 +78,10 @@ fn headers(fields: &mut Fields, context: &Context<'_>) -> Result<Vec<(ShortStrin
         }
         let template = Template::of_field(fields, &name, &text, context)?;
         let key = short_string(name.clone());
-        Ok((key.ok_or_else(|| fields.invalid(&name, "has a name of more than 255 bytes"))?, template))
+        Ok((
+            key.ok_or_else(|| fields.invalid(&name, "has a name with more than 255 bytes or a NUL"))?,
+            template,
+        ))
     };
     texts.into_iter().map(header).collect()
 }
@@ -88,5 +91,5 @@ fn short_text(fields: &mut Fields, key: &str) -> Result<Option<ShortString>> {
 }
 
 fn short(fields: &Fields, key: &str, text: String) -> Result<ShortString> {
-    short_string(text).ok_or_else(|| fields.invalid(key, "must have at most 255 bytes"))
+    short_string(text).ok_or_else(|| fields.invalid(key, "must have at most 255 bytes and no NUL"))
 }

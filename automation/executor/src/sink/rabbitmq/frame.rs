@@ -1,7 +1,7 @@
 //! The AMQP 0-9-1 frames that a publisher sends and receives.
 //!
-//! The codec parses field tables by recursion without a limit, so a nested one could overflow the stack. It therefore gets
-//! only methods that have no table. The two frames that have one are read here, and their table is skipped.
+//! The codec parses only methods that have no field table. The two frames that have one are read here, and their table is
+//! skipped, so nothing in it can fail the connection.
 
 use amq_protocol::frame::{AMQPFrame, WriteContext, gen_frame};
 use amq_protocol::protocol::{AMQPClass, constants, parse_class};
@@ -59,14 +59,14 @@ pub(super) enum Frame {
     },
 }
 
-/// `None` if `text` has more than 255 bytes. The codec does not check that.
+/// `None` if `text` has more than 255 bytes or a NUL, which the codec cannot encode.
 pub(super) fn short_string(text: String) -> Option<ShortString> {
-    u8::try_from(text.len()).is_ok().then(|| text.into())
+    ShortString::try_new(text).ok().filter(|text| !text.as_str().contains('\0'))
 }
 
 /// Appends `frame`.
 pub(super) fn encode(frame: &AMQPFrame, out: &mut Vec<u8>) {
-    // Writing to a `Vec` does not fail.
+    // This fails only for a string that `short_string` refuses.
     if let Ok(written) = gen_frame(frame)(WriteContext::from(std::mem::take(out))) {
         *out = written.write;
     }

@@ -78,7 +78,7 @@ impl Target {
             None => self.encoder.encode(item, body)?,
         };
         let routing_key = frame::short_string(scope.render(&ROUTING_KEY, &self.config.routing_key)?)
-            .ok_or_else(|| scope.unusable(&ROUTING_KEY, "has more than 255 bytes"))?;
+            .ok_or_else(|| scope.unusable(&ROUTING_KEY, "has more than 255 bytes or a NUL"))?;
         frame::encode(&self.publish(routing_key, self.config.is_mandatory), frames);
         let header_start = frames.len();
         let properties = self.properties(item, &scope, media_type)?.with_message_id(id.into());
@@ -120,5 +120,5 @@ impl Target {
 
 fn header(body_bytes: usize, properties: AMQPProperties) -> AMQPFrame {
     let header = AMQPContentHeader { class_id: BASIC_CLASS, body_size: body_bytes as u64, properties };
-    AMQPFrame::Header(CHANNEL, BASIC_CLASS, Box::new(header))
+    AMQPFrame::Header(CHANNEL, header)
 }

@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use model::Code;
 use model::integration::SinkType;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -107,20 +107,20 @@ impl Broker {
         loop {
             match self.frame().await {
                 AMQPFrame::Method(_, method) => return method,
-                frame => assert_eq!(frame, AMQPFrame::Heartbeat(0)),
+                frame => assert_eq!(frame, AMQPFrame::Heartbeat),
             }
         }
     }
 
     async fn message(&mut self) -> Received {
         let Basic(basic::AMQPMethod::Publish(publish)) = self.method().await else { panic!() };
-        let AMQPFrame::Header(_, _, header) = self.frame().await else { panic!() };
+        let AMQPFrame::Header(_, header) = self.frame().await else { panic!() };
         let mut body = Vec::new();
         while (body.len() as u64) < header.body_size {
             let AMQPFrame::Body(_, part) = self.frame().await else { panic!() };
             body.extend(part);
         }
-        Received { routing_key: publish.routing_key.into(), header: *header, body }
+        Received { routing_key: publish.routing_key.into(), header, body }
     }
 
     async fn reply(&mut self, method: AMQPClass) {
@@ -189,6 +189,22 @@ async fn acks_nacks_and_returns_settle_their_own_messages() {
     assert_eq!((*properties.delivery_mode(), *properties.timestamp()), (Some(2), Some(1)));
     assert_eq!(properties.content_type().as_ref().unwrap().as_str(), "application/json");
     assert_eq!(properties.headers().as_ref().unwrap().inner()["site"], AMQPValue::LongString("a".into()));
+}
+
+#[tokio::test]
+async fn a_routing_key_that_cannot_be_encoded_fails_only_its_message() {
+    let (sink, listener) = sink(json!({"routingKey": "r.$[site]"})).await;
+    let broker = async {
+        let mut broker = Broker::ready(&listener).await;
+        let message = broker.message().await;
+        broker.write(&ack(1, false)).await;
+        (broker, message)
+    };
+    let long = "x".repeat(254);
+    let items = [Some("a\0b"), Some(long.as_str()), Some("a")].map(reading);
+    let (results, (_broker, message)) = tokio::join!(sent(&*sink, &items), broker);
+    assert_results(&results, &["255 bytes or a NUL", "255 bytes or a NUL", "delivered"]);
+    assert_eq!(message.routing_key, "r.a");
 }
 
 #[tokio::test]

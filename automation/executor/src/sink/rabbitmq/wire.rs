@@ -70,7 +70,7 @@ impl Wire {
                 return Err(Failure::Lost("the broker's heartbeats have stopped".to_owned()));
             }
             self.next_heartbeat = now + HEARTBEAT_INTERVAL;
-            self.push(&AMQPFrame::Heartbeat(0));
+            self.push(&AMQPFrame::Heartbeat);
         }
         self.input.reserve(READ_BYTES);
         let unwritten = self.output.get(self.written..).unwrap_or_default();

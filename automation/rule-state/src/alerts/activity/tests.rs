@@ -1,6 +1,6 @@
 use model::Version;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::alerts::machine::{Machine, Row, Rule};
@@ -58,7 +58,7 @@ impl Disk {
     }
 
     fn save(&mut self, machine: &Machine) {
-        let bytes = postcard::to_stdvec(&Vec::from_iter(machine.tables())).unwrap();
+        let bytes = postcard::to_vec(&Vec::from_iter(machine.tables())).unwrap();
         self.saved_tables = postcard::from_bytes(&bytes).unwrap();
         (self.saved_rows, self.saved_events) = (self.rows.len(), self.events.len());
         self.alarms.retain(|_, alarm| matches!(alarm.state, LastAlarm::Active(_)));

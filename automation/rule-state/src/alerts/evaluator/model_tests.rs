@@ -6,7 +6,7 @@ use model::Value;
 use model::alert::{Hold, HoldKind};
 use query::topic::alert_filter;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::driver::{A, B, Driver, History, SECOND, Written, at, b, definition};
 

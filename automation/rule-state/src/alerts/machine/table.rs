@@ -128,11 +128,11 @@ mod tests {
         let phase = Phase::Waiting { since_ns: 1, ticks: 2, values: "{}".into() };
         let position = Position(5);
         let table = Table { name: "t".into(), newest_ticks: Some(3), position, phase, ..Table::default() };
-        assert_eq!(postcard::to_stdvec(&table).unwrap(), b"\x01t\x01\x06\x05\x01\x02\x04\x02{}");
+        assert_eq!(postcard::to_vec(&table).unwrap(), b"\x01t\x01\x06\x05\x01\x02\x04\x02{}");
 
         let held =
             Change { position, start_ms: Some(4), values: "v".into(), ticks: None, time_ms: 6, age_ms: 7 };
         let detail = Detail { unobserved_ns: 1, age_ms: 2, start_ms: Some(3), held: Some(Box::new(held)) };
-        assert_eq!(postcard::to_stdvec(&detail).unwrap(), [2, 4, 1, 6, 1, 5, 1, 8, 1, b'v', 0, 12, 14]);
+        assert_eq!(postcard::to_vec(&detail).unwrap(), [2, 4, 1, 6, 1, 5, 1, 8, 1, b'v', 0, 12, 14]);
     }
 }

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use model::Version;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 
@@ -195,7 +195,7 @@ impl Alarms {
 /// Record `n` is received at second `n`. A crash loses the state since the checkpoint and some transitions.
 fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<String, Vec<Option<i64>>> {
     let (mut alarms, mut checkpoint) =
-        (Alarms::default(), (0, postcard::to_stdvec(&Vec::<Table>::new()).unwrap()));
+        (Alarms::default(), (0, postcard::to_vec(&Vec::<Table>::new()).unwrap()));
     'restart: loop {
         let tables = postcard::from_bytes(&checkpoint.1).unwrap();
         let mut machine = Machine::new(rule, tables, Vec::from_iter(alarms.last.clone()), 0);
@@ -222,7 +222,7 @@ fn run(rule: Rule, log: &[Record], crashes: f64, rng: &mut StdRng) -> BTreeMap<S
             }
             alarms.apply(transitions);
             if rng.random_bool(0.1) {
-                checkpoint = (index + 1, postcard::to_stdvec(&Vec::from_iter(machine.tables())).unwrap());
+                checkpoint = (index + 1, postcard::to_vec(&Vec::from_iter(machine.tables())).unwrap());
             }
         }
         machine.fire_timers(i64::MAX);

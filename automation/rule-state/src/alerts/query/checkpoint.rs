@@ -14,7 +14,7 @@ const FORMAT: u8 = 128;
 type Stored = (String, Vec<String>, BTreeMap<String, Waiting>);
 
 pub(super) fn encode(query: &AlertQuery, waiting: &BTreeMap<String, Waiting>) -> Result<Vec<u8>> {
-    postcard::to_extend(&(&query.sql, &query.key, waiting), vec![FORMAT]).map_err(Error::internal)
+    postcard::to_vec(&(FORMAT, &query.sql, &query.key, waiting)).map_err(Error::internal)
 }
 
 /// Nothing waits unless the checkpoint is that of the same query.

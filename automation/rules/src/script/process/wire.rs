@@ -55,7 +55,8 @@ pub(super) enum End {
 }
 
 pub(super) fn send(mut socket: &UnixStream, value: &impl Serialize) -> io::Result<()> {
-    let mut frame = postcard::to_extend(value, vec![0_u8; LENGTH_BYTES]).map_err(io::Error::other)?;
+    let mut frame = vec![0_u8; LENGTH_BYTES];
+    postcard::to_extend(value, &mut frame).map_err(io::Error::other)?;
     let (length, body) = frame.split_at_mut(LENGTH_BYTES);
     length.copy_from_slice(&u32::try_from(body.len()).map_err(io::Error::other)?.to_le_bytes());
     socket.write_all(&frame)

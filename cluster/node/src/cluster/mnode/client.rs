@@ -18,8 +18,9 @@ use model::executor::{Check, Orders, Report};
 use model::integration::IntegrationId;
 use model::stream::{Stream, StreamId, StreamProgress};
 use model::{Code, ConsumerId, DnodeId, Epoch, Error, Origin, Result, TopicId, Version, VgroupId};
-use rand::rngs::OsRng;
-use rand::{Rng as _, TryRngCore as _};
+use rand::RngExt as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use routing::{AssignmentStream, CatalogCache, MNODE_GROUP, MetadataChange, MnodeClient, WatchMode};
 use serde::de::DeserializeOwned;
 use stored_types::Protobuf;
@@ -67,11 +68,8 @@ impl ClusterMnode {
 
     /// Sends a change that the mnode applies once.
     async fn change(&self, request: Request) -> Result<()> {
-        let id = ChangeId {
-            random: OsRng.unwrap_err().random(),
-            after: self.peers.metadata_version(),
-            attempt: 0,
-        };
+        let id =
+            ChangeId { random: UnwrapErr(SysRng).random(), after: self.peers.metadata_version(), attempt: 0 };
         self.accept(decode(&self.send(Some(id), request).await?)?).await
     }
 

@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use model::{Code, Error, Result};
-use rand::rngs::OsRng;
-use rand::{Rng as _, TryRngCore as _};
+use rand::RngExt as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use vnode::{ChangeAttempt, WriteId};
 
 use super::failover::is_leader_lost;
@@ -18,7 +19,7 @@ pub(super) struct ChangeIds {
 
 impl ChangeIds {
     pub(super) fn random() -> Self {
-        Self { producer: OsRng.unwrap_err().random(), next_sequence: AtomicU64::new(1) }
+        Self { producer: UnwrapErr(SysRng).random(), next_sequence: AtomicU64::new(1) }
     }
 
     pub(super) fn next_change(&self) -> Change {

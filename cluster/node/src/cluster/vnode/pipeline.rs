@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use model::{Code, DatabaseId, DatabaseInfo, Error, Result, VgroupId};
-use rand::rngs::OsRng;
-use rand::{Rng as _, TryRngCore as _};
+use rand::RngExt as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use routing::PendingWrite;
 use routing::layout::{divide_write, join_writes};
 use tokio::sync::{Notify, Semaphore, oneshot};
@@ -70,7 +71,7 @@ impl Pipeline {
             predecessors,
             turn: tokio::sync::Mutex::default(),
             window: Arc::new(Semaphore::new(WINDOW_BYTES)),
-            queue: parking_lot::Mutex::new(WriteQueue::new(vgroup, OsRng.unwrap_err().random())),
+            queue: parking_lot::Mutex::new(WriteQueue::new(vgroup, UnwrapErr(SysRng).random())),
             idle: Notify::new(),
         }
     }

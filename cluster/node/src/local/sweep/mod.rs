@@ -21,7 +21,7 @@ use std::time::Duration;
 use mnode::Metadata;
 use model::{Clock as _, Code, Error, Result};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 use routing::SystemClock;
 use tokio::sync::watch;
 use tokio::time::sleep;

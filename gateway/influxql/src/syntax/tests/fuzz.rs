@@ -4,7 +4,7 @@
 use std::panic::catch_unwind;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::{PARAMETERS, Parameters, parse};
 use crate::syntax::ast::{

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use model::varint;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::decompress::XERIAL_MAGIC;
 use super::*;

@@ -2,7 +2,7 @@ mod reloads;
 
 use mnode::KafkaGeneration;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

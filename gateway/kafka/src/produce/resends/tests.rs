@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use model::source_pack::{KafkaRecord, Message};
 use model::{Code, Error};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

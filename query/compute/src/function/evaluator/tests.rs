@@ -8,7 +8,7 @@ use datafusion::functions::expr_fn::{ceil, floor, greatest, least, round};
 use datafusion::logical_expr::{self as df, Case, Expr as Logical, Operator as Op, col, lit};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::expr::{binary, physical_expr};

@@ -179,7 +179,7 @@ impl<R: Reduction> States<R> {
 }
 
 fn encode(state: &impl Serialize) -> DfResult<Vec<u8>> {
-    postcard::to_stdvec(state).map_err(|error| internal_datafusion_err!("cannot encode a state: {error}"))
+    postcard::to_vec(state).map_err(|error| internal_datafusion_err!("cannot encode a state: {error}"))
 }
 
 impl<R: Reduction> GroupsAccumulator for States<R> {

@@ -10,7 +10,7 @@ use datafusion::logical_expr::Operator;
 use model::{Precision, Zone};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::like::{Like, LikeOptions};
 use super::time::{Runs, floor_to_step, map_elapsed, map_shifted};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::{Code, Result, SqlDialect, Value};
-use rand::Rng as _;
+use rand::RngExt as _;
 use sql::ast::relations_named;
 use sql::ast::{Expr, Statement};
 use sql::lexer::Lexer;

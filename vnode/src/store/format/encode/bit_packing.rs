@@ -145,11 +145,11 @@ fn put_wide_block(before: &[i64], block: &[i64], out: &mut Vec<u8>) {
     deltas.iter_mut().take(block.len()).for_each(|delta| *delta = delta.wrapping_sub(least));
     put_zigzag(least, out);
     let mut widths = [0; BLOCK_VALUES / MINIBLOCK_VALUES];
-    for (width, miniblock) in widths.iter_mut().zip(deltas.chunks_exact(MINIBLOCK_VALUES)) {
+    for (width, miniblock) in widths.iter_mut().zip(deltas.as_chunks::<MINIBLOCK_VALUES>().0) {
         *width = width_of(miniblock.iter().fold(0, |bits, delta| bits | delta.cast_unsigned()));
         out.push(low_byte(u64::from(*width)));
     }
-    for (width, miniblock) in widths.into_iter().zip(deltas.chunks_exact(MINIBLOCK_VALUES)) {
+    for (width, miniblock) in widths.into_iter().zip(deltas.as_chunks::<MINIBLOCK_VALUES>().0) {
         if width > 0 {
             pack(miniblock.iter().map(|delta| delta.cast_unsigned()), width, out);
         }
@@ -222,7 +222,7 @@ fn with_length(bytes: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

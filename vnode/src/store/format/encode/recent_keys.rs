@@ -55,7 +55,7 @@ impl RecentKeys {
 mod tests {
     use std::collections::BTreeMap;
 
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

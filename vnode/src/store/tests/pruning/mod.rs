@@ -188,7 +188,7 @@ const FIRST_NAMED: usize = 3;
 
 /// A plan of two random columns, perhaps of some tables or times only.
 fn random_plan(fixture: &Fixture, rng: &mut ChaCha8Rng) -> ScanPlan {
-    let columns = fixture.catalogue.schema.columns[1..].choose_multiple(rng, 2);
+    let columns = fixture.catalogue.schema.columns[1..].sample(rng, 2);
     let mut plan = plan(fixture, &columns.map(|column| column.name.as_str()).collect::<Vec<_>>());
     if rng.random_bool(0.3) {
         let first = rng.random_range(-3_000..50_000);

@@ -2,7 +2,7 @@
 
 use change_tasks::{Period, Schedule};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

@@ -8,13 +8,13 @@
 //! operand = number | variable | constant | function "(" sum ("," sum)? ")" | "(" sum ")"
 //! ```
 
-use std::f64::consts::{E, PI};
+use std::f64::consts::{E, GOLDEN_RATIO, PI};
 
 use super::operation::{ADD, DIVIDE, FUNCTIONS, MULTIPLY, NEGATE, Operation, POWER, REMAINDER, SUBTRACT};
 
 /// It also bounds the depth of the parser's recursion.
 const CHARS_MAX: usize = 256;
-const CONSTANTS: [(&str, f64); 4] = [("pi", PI), ("π", PI), ("e", E), ("φ", 1.618_033_988_749_895)];
+const CONSTANTS: [(&str, f64); 4] = [("pi", PI), ("π", PI), ("e", E), ("φ", GOLDEN_RATIO)];
 const BRACKETS: [(char, char); 3] = [('(', ')'), ('[', ']'), ('{', '}')];
 
 /// An expression in postfix order.

@@ -227,7 +227,7 @@ mod tests {
     use arrow::array::{AsArray as _, StringArray};
     use arrow::datatypes::Int64Type;
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 

@@ -13,7 +13,7 @@ use arrow_schema::SortOptions;
 use datafusion::logical_expr::EmitTo;
 use datafusion::physical_plan::aggregates::order::GroupOrdering;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::dictionary_expr::InputColumns;
 use super::distinct_rows::DistinctRows;

@@ -212,7 +212,7 @@ mod tests {
     use arrow::row::{RowConverter, SortField};
     use arrow_schema::DataType;
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
 
