@@ -1,4 +1,4 @@
-//! Makes the allocator return freed memory to the system.
+//! The allocator, and how it returns freed memory to the system.
 
 #![expect(unsafe_code, reason = "the mimalloc crate does not wrap these calls")]
 
@@ -6,6 +6,11 @@ use std::ffi::c_long;
 use std::time::Duration;
 
 use libmimalloc_sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default};
+
+/// The C library's allocator keeps what a burst of large buffers took, and takes more as threads take turns with them:
+/// a server's memory would tell nothing about what it holds.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// mimalloc keeps freed pages for a while in each thread, about 50 MiB during a large sort. With a query budget up to
 /// this, the process would grow by more than twice the budget.
