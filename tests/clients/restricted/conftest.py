@@ -52,6 +52,8 @@ def plant(http, sql):
     line = 'zqx_stable,zqx_tag=zqx zqx_column="zqx_rejected"'
     requests.post(f"http://{http}/write?db=plant", line, auth=ROOT)
     eventually(lambda: len(sql("SHOW ALARMS")) == 4 and sql("SHOW REJECTED VALUES"))
+    # The server creates the main queue's topic in the background.
+    eventually(lambda: ["_queue_main"] in sql("SELECT topic_name FROM information_schema.ins_topics"))
     before = [sorted(sql(listing)) for listing in LISTINGS]
     yield
     assert [sorted(sql(listing)) for listing in LISTINGS] == before, "a refused request has changed something"
