@@ -38,6 +38,6 @@ impl Kafka {
             let sent = producer.send(record.timestamp(reading.ts), Timeout::Never).await;
             sent.map(drop).map_err(|(error, _)| Error::peer(NAME)(error))
         };
-        stream::iter(readings).map(Ok).try_for_each_concurrent(in_flight, |reading| produce(reading)).await
+        stream::iter(readings).map(Ok).try_for_each_concurrent(in_flight, produce).await
     }
 }
