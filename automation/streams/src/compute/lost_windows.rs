@@ -13,6 +13,7 @@ use query::stream::{Partitioning, WindowKind};
 use super::children::Children;
 use super::context::Context;
 use super::extent::{Probe, each_key, each_segment};
+use super::future::time_limit;
 use super::horizons::Owner;
 use super::nearest::{Goal, Side};
 use super::neighbours::Neighbours;
@@ -52,7 +53,7 @@ struct Partition {
     until: i64,
     /// The first stored key among `keys`.
     first_key: Option<i64>,
-    /// The first stored key after `until`.
+    /// The first stored key after `until`, unless it is that of a future row.
     next_key: Option<i64>,
     /// Whether `until` is a point that has no result, because it was written while there was no stream.
     lacks_step: bool,
@@ -136,6 +137,7 @@ async fn with_results(
     let keys = hull(partitions.values().chain(&shared).map(wanted));
     let names = shared.is_none().then(|| children.restrict(tables.keys().copied())).flatten();
     let is_by_child = is_variable && plan.partitioning() == Partitioning::Other;
+    let limit = time_limit(plan.precision(), cx.statement.now_ns);
     let mut note = |child: &str, key: i64| {
         let name = tables.get(child).copied().unwrap_or(if is_by_child { child } else { "" });
         if let Some(shared) = shared.as_ref().filter(|_| !partitions.contains_key(name)) {
@@ -148,7 +150,7 @@ async fn with_results(
             if partition.lacks_step {
                 partition.lacks_step = !plan.starts(range(partition.until, partition.until)).contains(key);
             }
-            if key > partition.until {
+            if key > partition.until && key <= limit {
                 partition.next_key = Some(partition.next_key.map_or(key, |next| next.min(key)));
             }
         }
@@ -216,6 +218,7 @@ async fn extend_to_boundaries(
         })
         .await?;
     }
+    let (precision, now_ns) = (cx.plan().precision(), cx.statement.now_ns);
     for (name, partition) in partitions {
         if let Some(next) = partition.next_key {
             partition.until = next - 1;
@@ -232,7 +235,14 @@ async fn extend_to_boundaries(
                 if cx.settled_until == i64::MAX && rest.last_inclusive > partition.until {
                     cx.note_final(partition.owner.as_deref(), rest.first);
                 }
-                partition.until = partition.until.max(rest.last_inclusive.min(cx.settled_until));
+                // Otherwise no row before a future row would get a result.
+                let settled_until = match cx.settled_until {
+                    i64::MAX if rest.last_inclusive > time_limit(precision, now_ns) => {
+                        precision.ticks_from_ns(now_ns)
+                    }
+                    known => known,
+                };
+                partition.until = partition.until.max(rest.last_inclusive.min(settled_until));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Rows that are lost before a horizon has passed them, and streams at level 11.
 
-use super::{DAILY, Meters, SHARED};
+use super::{DAILY, DAY_MS, Meters, SHARED};
 
 const VARIABLE: [&str; 5] = [
     "PARTITION BY tbname, k SESSION(ts, 13h)",
@@ -80,6 +80,29 @@ async fn a_delete_of_hidden_rows_changes_no_result() {
             m.f.sql("ALTER STABLE raw.m KEEP 0").await;
             assert_eq!(m.run().await, "1:3 1:12", "{window} {table}");
             assert_ne!(m.status("final_changes").await, "0", "{window} {table}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_rows_do_not_make_the_time_until_a_future_row_final() {
+    for window in VARIABLE {
+        for is_replaced in [false, true] {
+            let m = Meters::new().await;
+            m.create("", "SUM(v)", window).await;
+            m.write("a", &[(-5, 6, 1), (-5, 18, 2), (3_650, 6, 64)]).await;
+            m.run().await;
+            m.keep_from("STABLE raw.m", -5).await;
+            m.f.sql(&format!("DELETE FROM raw.a WHERE ts < {}", m.time(-5, 9))).await;
+            m.f.sql("ALTER STABLE raw.m KEEP 0").await;
+            if is_replaced {
+                m.f.sql("DROP STREAM st").await;
+                m.create("", "SUM(v)", window).await;
+            }
+            m.run().await;
+            m.f.engine.clock().jump_ns(3 * DAY_MS * 1_000_000);
+            m.write("a", &[(2, 6, 4), (2, 18, 8)]).await;
+            assert_eq!(m.run().await, "1:3 1:12 1:64", "{window} {is_replaced}");
         }
     }
 }
