@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use super::consumption::Reading;
 use super::results::{Coverage, FinalHours, Row};
-use super::source::{BUCKET_HOURS, Source, TABLES, Table};
+use super::source::{AHEAD_HOURS_MAX, BUCKET_HOURS, Source, TABLES, Table};
 use super::stream::{Function, Partitions, Stream, Trigger, Window};
 use super::windows::{compute, merged, terms, window_of};
 
@@ -49,7 +49,7 @@ impl Judge {
         for (index, range) in ranges.iter().enumerate() {
             self.check_range(source, index, range.clone());
         }
-        self.pass(source, ranges, coverage);
+        self.pass(source, ranges, false, coverage);
         let mut expected = self.finals.clone();
         let mut total = self.other_total;
         for (index, table) in source.tables.iter().enumerate() {
@@ -87,7 +87,9 @@ impl Judge {
     /// The first table has lost a hidden row since `before`. The results of that time become final.
     pub fn lose(&mut self, before: &Source, after: &Source, ranges: FinalHours, coverage: &mut Coverage) {
         let has_grown = ranges[0] != self.ranges[0];
-        self.pass(before, ranges, coverage);
+        let limit = before.now + AHEAD_HOURS_MAX + 1;
+        assert!(ranges.iter().flatten().all(|range| range.end <= limit), "{:?}: {ranges:?}", self.stream);
+        self.pass(before, ranges, true, coverage);
         if has_grown && self.stream.function == Function::Consumption {
             // Its readings come from its remaining rows.
             let rest = rows_in(&after.tables[0], self.ranges[0].clone().unwrap());
@@ -98,7 +100,7 @@ impl Judge {
     }
 
     /// Makes the results of `source` final, as far as `ranges` say.
-    fn pass(&mut self, source: &Source, ranges: FinalHours, coverage: &mut Coverage) {
+    fn pass(&mut self, source: &Source, ranges: FinalHours, has_lost_row: bool, coverage: &mut Coverage) {
         let mut finals = Vec::new();
         for (index, table) in source.tables.iter().enumerate() {
             let Some(new) = ranges[index].clone() else { continue };
@@ -119,18 +121,23 @@ impl Judge {
                 &self.passed[index],
                 &rows_in(table, old.end..i64::MAX),
             );
-            for cut in
-                whole.iter().filter(|row| !self.is_interval() && (row.start + 1..=row.end).contains(&new.end))
-            {
-                assert!(
-                    cut.start < table.kept_from - OVERDUE_HOURS,
-                    "{:?}: {cut:?} was cut at {}",
-                    self.stream,
-                    new.end
-                );
-                coverage.cut_windows += 1;
+            let mut parts = compute(self.stream, index, table.tag, &self.passed[index], &next);
+            let is_cut = |row: &&Row| !self.is_interval() && (row.start + 1..=row.end).contains(&new.end);
+            match whole.iter().find(is_cut) {
+                // It stays as it is, although its future rows are not final.
+                Some(cut) if has_lost_row && cut.end > source.now + AHEAD_HOURS_MAX => {
+                    let first_part = parts.pop_if(|part| part.start == cut.start);
+                    self.other_total += sum([cut.total]) - sum(first_part.map(|part| part.total));
+                    parts.push(*cut);
+                }
+                Some(cut) => {
+                    let is_overdue = cut.start < table.kept_from - OVERDUE_HOURS;
+                    assert!(is_overdue, "{:?}: {cut:?} was cut at {}", self.stream, new.end);
+                    coverage.cut_windows += 1;
+                }
+                None => {}
             }
-            finals.extend(compute(self.stream, index, table.tag, &self.passed[index], &next));
+            finals.extend(parts);
             self.passed[index].extend(next);
         }
         self.finals.extend(merged(finals));
