@@ -156,6 +156,7 @@ impl Run {
         self.change(Change::Delete(Some(0), hour..=hour)).await;
         let mut supervisor = self.server.start_streams();
         self.server.await_lag_0().await;
+        self.server.await_final(hour).await;
         supervisor.stop().await;
         for (number, judge) in self.model.judges.iter_mut().enumerate() {
             judge.lose(

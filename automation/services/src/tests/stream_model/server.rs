@@ -116,6 +116,18 @@ impl Server {
         tokio::time::timeout(Duration::from_secs(60), caught_up).await.expect(sql);
     }
 
+    /// Waits until each stream has stored that this hour of the first table is final. Its `lag` reaches 0 before that.
+    pub async fn await_final(&self, hour: i64) {
+        let stored = async {
+            for number in 0..STREAMS.len() {
+                while !self.final_hours(number).await[0].as_ref().is_some_and(|hours| hours.contains(&hour)) {
+                    tokio::time::sleep(LAG_POLL_PERIOD).await;
+                }
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), stored).await.expect("the hour must become final");
+    }
+
     pub async fn await_rows(&self, sql: &str, expected: &[&str]) {
         self.fixture().await_rows(sql, expected).await;
     }
