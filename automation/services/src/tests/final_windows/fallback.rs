@@ -35,6 +35,22 @@ async fn the_result_with_the_step_from_a_lost_reading_is_final() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_current_window_takes_its_step_from_the_reading_before_a_deleted_one() {
+    for window in [DAILY, SHARED] {
+        let m = Meters::new().await;
+        m.create("", "INCREASE(v)", window).await;
+        m.write("a", &[(-5, 6, 100), (-5, 9, 110), (0, 0, 150)]).await;
+        assert_eq!(m.run().await, "1:10 1:40", "{window}");
+        m.keep_from("STABLE raw.m", -5).await;
+        m.f.sql(&format!("DELETE FROM raw.a WHERE ts = {}", m.time(-5, 9))).await;
+        assert_eq!(m.run().await, "1:10 1:50", "{window}");
+        assert!(m.status("message").await.contains("final windows"), "{window}");
+        m.write("a", &[(0, 1, 151)]).await;
+        assert_eq!(m.run().await, "1:10 1:51", "{window}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn readings_that_never_got_a_result_are_in_the_next_step() {
     let m = Meters::new().await;
     m.create("", "INCREASE(v)", DAILY).await;

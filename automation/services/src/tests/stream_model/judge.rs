@@ -84,19 +84,34 @@ impl Judge {
         coverage.current_windows += rows.len() - self.finals.len();
     }
 
-    /// The first table has lost a hidden row since `before`. The results of that time become final.
-    pub fn lose(&mut self, before: &Source, after: &Source, ranges: FinalHours, coverage: &mut Coverage) {
+    /// The first table has lost the hidden row of `hour` since `before`. The results of that time become final.
+    pub fn lose(&mut self, before: &Source, hour: i64, ranges: FinalHours, coverage: &mut Coverage) {
         let has_grown = ranges[0] != self.ranges[0];
         let limit = before.now + AHEAD_HOURS_MAX + 1;
         assert!(ranges.iter().flatten().all(|range| range.end <= limit), "{:?}: {ranges:?}", self.stream);
         self.pass(before, ranges, true, coverage);
-        if has_grown && self.stream.function == Function::Consumption {
-            // Its readings come from its remaining rows.
-            let rest = rows_in(&after.tables[0], self.ranges[0].clone().unwrap());
-            let total = |rows: &[Reading]| sum(terms(Function::Consumption, &[], rows));
-            self.other_total += total(&self.passed[0]) - total(&rest);
-            self.passed[0] = rest;
+        if !has_grown || self.stream.function == Function::Sum {
+            return;
         }
+        // The result with the step from the lost row is final too, unless its window is current.
+        let (table, range) = (&before.tables[0], self.ranges[0].clone().unwrap());
+        let current = match self.stream.window {
+            Window::Interval(hours) => window_of(before.now - 1, hours).start,
+            _ => before.now,
+        };
+        let next = table.rows.range(hour + 1..).next().map(|(next, _)| *next);
+        assert!(
+            next.is_none_or(|next| range.contains(&next) || next >= current),
+            "{:?}: {range:?} lacks the step from hour {hour} to {next:?}",
+            self.stream
+        );
+
+        // The later steps come from the remaining rows.
+        let mut rest = rows_in(table, range);
+        rest.retain(|row| row.0 != hour);
+        let total = |rows: &[Reading]| sum(terms(self.stream.function, &[], rows));
+        self.other_total += total(&self.passed[0]) - total(&rest);
+        self.passed[0] = rest;
     }
 
     /// Makes the results of `source` final, as far as `ranges` say.

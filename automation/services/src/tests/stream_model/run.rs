@@ -145,7 +145,7 @@ impl Run {
         supervisor.stop().await;
     }
 
-    /// Deletes the newest hidden row of the first table, whose next reading is never current. No result changes.
+    /// Deletes the newest hidden row of the first table. Only the result of a current window may change.
     pub async fn delete_hidden_row(&mut self) {
         let (before, table) = (self.model.source.clone(), &self.model.source.tables[0]);
         // Three undeleted rows before it give the readings.
@@ -159,12 +159,7 @@ impl Run {
         self.server.await_final(hour).await;
         supervisor.stop().await;
         for (number, judge) in self.model.judges.iter_mut().enumerate() {
-            judge.lose(
-                &before,
-                &self.model.source,
-                self.server.final_hours(number).await,
-                &mut self.coverage,
-            );
+            judge.lose(&before, hour, self.server.final_hours(number).await, &mut self.coverage);
         }
     }
 
