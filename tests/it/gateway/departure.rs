@@ -101,10 +101,10 @@ async fn every_route_carries_out_a_complete_write() {
         |n| request(&server, "POST /write?db=d&precision=ms", ROOT, format!("many v=1 {}\n", START_MS + n));
     let bytes = Vec::from_iter((0..=REQUESTS).flat_map(write));
     drop(send(&server, &bytes[..bytes.len() - 1]));
+    await_count(&connection, "d.many", REQUESTS).await;
     wait_for("no other connection is open", || async {
         let (_, metrics) = rest::http(server.http_address(), rest::ROOT, "GET /metrics", "");
         metrics.contains("\ntidemark_http_connections 1\n")
-            && connection.sql("SELECT * FROM d.many").await.is_ok()
     })
     .await;
     assert_eq!(number(&connection, "SELECT COUNT(*) FROM d.many").await, REQUESTS);
