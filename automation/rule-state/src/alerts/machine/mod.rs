@@ -212,8 +212,8 @@ impl Machine {
     }
 
     /// Moves the start of a wait that began within `held` to the start of that. With `raised_by`, a table without an alarm
-    /// gets such a wait too, because its readings may only have kept that alarm, unless one after `held` has ended it.
-    /// Returns whether it has changed.
+    /// gets such a wait too, because its readings may only have kept that alarm, unless its last reading, or one from
+    /// the end of `held` on, has ended it. Returns whether it has changed.
     pub fn backdate(&mut self, name: &str, held: RangeInclusive<i64>, raised_by: Option<&str>) -> bool {
         let Some(table) = self.tables.get_mut(name) else { return false };
         let (start, to_ns) =
@@ -223,7 +223,7 @@ impl Machine {
                 (since_ns.saturating_sub(to_ns(ticks.saturating_sub(start))), raised_by.unwrap_or(values))
             }
             (Phase::Normal | Phase::Waiting { .. }, Some(values))
-                if table.alarm.is_none() && table.clear_ticks <= Some(*held.end()) =>
+                if table.alarm.is_none() && table.clear_ticks < table.newest_ticks.min(Some(*held.end())) =>
             {
                 (to_ns(start), values)
             }

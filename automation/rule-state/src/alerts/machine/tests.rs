@@ -97,6 +97,17 @@ fn late_rows_raise_no_alarm_that_a_later_reading_has_ended() {
 }
 
 #[test]
+fn late_rows_raise_no_alarm_while_the_last_reading_clears_it() {
+    // Writes that the alert has not read yet have replaced that reading.
+    for last in [40, 50] {
+        let mut d = Driver::new(false, 0);
+        assert_eq!(d.read(last, 50, false), "");
+        d.machine.backdate("t", 20_000..=50_000, Some(""));
+        assert_eq!([d.fire_timers(55), d.read(50, 56, true)], ["", "+"], "{last}");
+    }
+}
+
+#[test]
 fn the_first_live_reading_raises_a_historical_alarm_again() {
     let mut d = Driver::new(false, 0);
     assert_eq!([1, 2, 5_000, 5_001].map(|ts| d.read(ts, 5_001, true)), ["+", "", "+", ""]);
