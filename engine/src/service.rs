@@ -1,4 +1,4 @@
-//! What the crates under `automation/` need of the engine, besides the requests that any client can make.
+//! What the crates under `ingest/` and `automation/` need of the engine, besides the requests that any client can make.
 //!
 //! Much of it skips authorization or acts as root, so a protocol adapter must not call it.
 
