@@ -8,7 +8,7 @@ use engine::service::{Cell, STATUS_TIMEOUT, SystemTable};
 use futures::future::{BoxFuture, join_all};
 use mnode::Database;
 use model::stream::{FinalWindows, FutureRows, Stream, StreamProgress};
-use model::{ClusterLevel, Code, Error, Feature, Precision, Result, WalHolder, Zone, format_timestamp};
+use model::{Code, Error, Precision, Result, WalHolder, Zone, format_timestamp};
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
 use query::source::Relation;
@@ -83,8 +83,7 @@ impl Streams {
                     source.filter(|_| sees_source).and_then(|source| holds.total(&holder, &source.info));
                 let ignored = &stream.progress.ignored;
                 let definition = options.as_ref().zip(source);
-                let short_keep = definition
-                    .and_then(|(create, source)| too_long(stream, create, source, metadata.level()));
+                let short_keep = definition.and_then(|(create, source)| too_long(stream, create, source));
                 let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
                 table.push([
                     stream.name.as_str().into(),
@@ -155,7 +154,7 @@ impl Streams {
         let visible = metadata.streams().filter(|stream| privileges.sees_stream(stream));
         let notes = visible.filter_map(|stream| {
             let source = metadata.catalog().database(&stream.source_database).ok()?;
-            let text = too_long(stream, &parse_create_stream(&stream.sql).ok()?, source, metadata.level())?;
+            let text = too_long(stream, &parse_create_stream(&stream.sql).ok()?, source)?;
             Some(format!("stream {}: {text}", stream.name))
         });
         notes.collect()
@@ -210,23 +209,13 @@ fn joined(parts: impl IntoIterator<Item = Option<String>>) -> Option<String> {
 }
 
 /// `source` is the database of the stream's source.
-fn too_long(
-    stream: &Stream,
-    create: &CreateStream,
-    source: &Database,
-    level: ClusterLevel,
-) -> Option<String> {
+fn too_long(stream: &Stream, create: &CreateStream, source: &Database) -> Option<String> {
     let found = TooLong::check(
         create,
         source.info.options.precision,
         SourceKeep::of(stream, source).shortest_minutes,
     )?;
-    let effect = if level.has(Feature::StreamHorizons) {
-        "expired rows stay on disk until their window ends"
-    } else {
-        "its results are partial or missing"
-    };
-    Some(format!("{}, so {effect}; {}", found.cause, found.remedy))
+    Some(format!("{}, so expired rows stay on disk until their window ends; {}", found.cause, found.remedy))
 }
 
 /// `time` is the start of the last such window.

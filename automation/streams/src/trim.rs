@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::stream::Stream;
-use model::{Clock as _, Code, Error, Feature, Result};
+use model::{Clock as _, Code, Error, Result};
 use tokio::time::{Instant, timeout};
 
 use crate::service::Streams;
@@ -21,8 +21,7 @@ impl Streams {
             let (metadata, started) = (self.engine.metadata(), Instant::now());
             let is_read = metadata.streams().any(|stream| stream.source_database == database);
             let now_ns = self.engine.clock().expiry_now_ns();
-            let Some(now_ns) = now_ns.filter(|_| is_read && metadata.level().has(Feature::StreamHorizons))
-            else {
+            let Some(now_ns) = now_ns.filter(|_| is_read) else {
                 return Ok(None);
             };
             loop {

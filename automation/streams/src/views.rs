@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::service::Purpose;
 use engine::{Outcome, Session, StatementContext};
 use model::stream::{Stream, StreamId};
-use model::{Code, Error, Feature, Result, SqlDialect, Version, VgroupId, quote_name};
+use model::{Code, Error, Result, SqlDialect, Version, VgroupId, quote_name};
 use query::ast::{CreateMaterializedView, ObjectName, Statement};
 use query::parser::parse_query;
 use query::stream::{Partitioning, StreamPlan, ViewStream, translate_view, view_statement, view_stream_name};
@@ -29,7 +29,6 @@ impl Streams {
         cx: &StatementContext,
         view: Box<CreateMaterializedView>,
     ) -> Result<Outcome> {
-        self.engine.metadata().level().require(Feature::MaterializedViews)?;
         let (name, waits) = (view.name.clone(), view.waits);
         let database = cx.database_of(&name)?.to_owned();
         self.engine.require_write(session, &database).map_err(|error| error.or_at(name.at.0))?;

@@ -1,10 +1,8 @@
 //! CLEAR WHEN, NO DATA IN, and the alarms of late rows.
 
-use std::sync::Arc;
-
 use engine::Outcome;
 use model::alert::Details;
-use model::{Clock as _, ClusterLevel, Code, Result, SqlDialect, Zone};
+use model::{Clock as _, Code, Result, SqlDialect, Zone};
 
 use super::alert_runs::await_rows;
 use super::{Fixture, PASSWORD, log_in};
@@ -66,27 +64,6 @@ async fn the_clauses_are_shown_and_their_mistakes_have_a_place() {
             );
         }
     }
-}
-
-#[tokio::test]
-async fn the_clauses_wait_for_level_12() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let f = Fixture::open_at_level(dir, disk, Arc::default(), ClusterLevel::PREVIOUS, |_| {})
-        .await
-        .populated()
-        .await;
-    f.sql("CREATE ALERT a ON s WHEN v > 5").await;
-    for rest in [
-        "ON s WHEN v > 5 CLEAR WHEN v < 1",
-        "ON s WHEN NO DATA IN v FOR 1m",
-        "EVERY 1m WHEN v > 5 CLEAR WHEN true AS SELECT v FROM s",
-    ] {
-        let error = f.try_sql(&f.root, &format!("CREATE OR REPLACE ALERT a {rest}")).await.unwrap_err();
-        assert_eq!(error.code(), Code::UpgradeNotFinalized, "{rest}");
-    }
-    f.sql("INSERT INTO t USING s TAGS (1) VALUES (NOW, 0)").await;
-    f.sql("INSERT INTO t VALUES (NOW - 1h, 9)").await;
-    assert!(catch_up(&f, "a", "z").await.is_empty());
 }
 
 #[tokio::test]

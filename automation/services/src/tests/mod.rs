@@ -88,16 +88,6 @@ impl Fixture {
         clock: Arc<routing::SystemClock>,
         edit: impl FnOnce(&mut routing::Components),
     ) -> Self {
-        Self::open_at_level(dir, disk, clock, ClusterLevel::NEWEST, edit).await
-    }
-
-    async fn open_at_level(
-        dir: tempfile::TempDir,
-        disk: Arc<dyn wal::Disk>,
-        clock: Arc<routing::SystemClock>,
-        level: ClusterLevel,
-        edit: impl FnOnce(&mut routing::Components),
-    ) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -110,9 +100,7 @@ impl Fixture {
         let node = LocalNode::open(DataDir::open(dir.path()).unwrap(), disk, clock, limits.storage_bytes())
             .await
             .unwrap();
-        if level == ClusterLevel::NEWEST {
-            node.mnode().raise_level_if_alone().await.unwrap();
-        }
+        node.mnode().raise_level_if_alone().await.unwrap();
         let settings = ServiceSettings {
             chain_compiler: Arc::new(NoFiles),
             mqtt: MqttStoreSettings::default(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use engine::{Outcome, PointOptions};
 use ingest::points::{LinePrecision, Protocol};
 use model::mqtt::Message;
-use model::{Clock as _, ClusterLevel, Code, TimeUnit, Zone};
+use model::{Clock as _, Code, TimeUnit, Zone};
 
 use super::Fixture;
 use super::integrations::start_executor;
@@ -382,30 +382,10 @@ async fn a_mapping_updates_the_tags_of_an_imported_table_or_reports_that_it_leav
 }
 
 #[tokio::test]
-async fn update_tags_needs_a_boolean_and_a_finalized_upgrade() {
-    let create =
-        |value: &str| format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER} WITH ('updateTags' = '{value}')");
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let f = Fixture::open_at_level(dir, disk, Arc::default(), ClusterLevel::PREVIOUS, |_| {})
-        .await
-        .populated()
-        .await;
-    assert_eq!(f.try_sql(&f.root, &create("yes")).await.unwrap_err().code(), Code::MqttDefinition);
-    assert_eq!(f.try_sql(&f.root, &create("true")).await.unwrap_err().code(), Code::UpgradeNotFinalized);
-}
-
-#[tokio::test]
-async fn points_follow_a_changed_tag_before_an_upgrade_is_finalized() {
-    let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-    let f = Fixture::open_at_level(dir, disk, Arc::default(), ClusterLevel::PREVIOUS, |_| {})
-        .await
-        .populated()
-        .await;
-    f.sql(STABLE).await;
-    f.sql(IMPORTED).await;
-    f.sql("ALTER TABLE m_house SET TAG meter = 'barn'").await;
-    f.write_line(format!("m,meter=barn v=1i {}", FIRST_MS + 1)).await;
-    assert_eq!(f.row_counts().await, ["m_house|2"]);
+async fn update_tags_needs_a_boolean() {
+    let f = Fixture::new().await;
+    let create = format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER} WITH ('updateTags' = 'yes')");
+    assert_eq!(f.try_sql(&f.root, &create).await.unwrap_err().code(), Code::MqttDefinition);
 }
 
 #[tokio::test]

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use model::Zone;
+use node::local::data_dir::DataDir;
+use tempfile::TempDir;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -17,6 +19,22 @@ impl Fixture {
             }
         };
         tokio::time::timeout(Duration::from_secs(60), matched).await.expect(sql);
+    }
+
+    /// Closes the node, and returns its directory once that can be opened again.
+    pub(super) async fn close(self) -> TempDir {
+        let Self { engine, services, root, _node: node, _dir: dir } = self;
+        engine.begin_shutdown();
+        node.close().await.unwrap();
+        drop((engine, services, root, node));
+        // Cancelled tasks hold the directory until they are dropped.
+        let released = async {
+            while DataDir::open(dir.path()).is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
+        dir
     }
 }
 

@@ -82,7 +82,7 @@ impl Computation {
     /// Counts a change of the rows in `time` if a final window ignores it. `spacing` tells where the rows of a write are.
     fn note_ignored(&mut self, table: Option<&Arc<str>>, time: TimeRange, spacing: Option<&Spacing>) {
         let (plan, all) = (&self.definition.plan, self.horizons.all());
-        if !self.expiry.has_horizons || all.is_empty() {
+        if all.is_empty() {
             return;
         }
         let table = table.map(|table| if plan.has_child_tables() { &**table } else { "" });
@@ -121,7 +121,7 @@ impl Computation {
         let plan = &self.definition.plan;
         self.causes.has_table_change = true;
         if is_dropped {
-            self.finality.is_check_due |= self.expiry.has_horizons;
+            self.finality.is_check_due = true;
             self.worker.schedule.future.note_removed(Some(&**name), TimeRange::ALL);
         }
         // If the source itself is gone, the reload fails and the results stay.

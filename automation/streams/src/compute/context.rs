@@ -47,8 +47,8 @@ pub(super) struct Context<'a> {
     pub horizons: Horizons,
     /// What the checkpoint allows expiry to delete.
     pub hold: Option<ExpiryHold>,
-    /// What [`Self::read`] reads. `None` at level 11.
-    pub bounds: Option<Arc<ScanBounds>>,
+    /// What [`Self::read`] reads.
+    pub bounds: Arc<ScanBounds>,
     /// Set while the first parts of windows are written that end before this time.
     pub cut_at: Option<i64>,
     /// Whether its changes were noted before the stream had stored any horizons.
@@ -95,12 +95,12 @@ impl<'a> Context<'a> {
 
     /// Starts a query of the source's rows.
     pub fn read(&self, query: Query) -> BoxFuture<'_, Result<ResultStream>> {
-        self.engine.select_within(&self.session, &self.statement, query, self.bounds.clone())
+        self.engine.select_within(&self.session, &self.statement, query, Some(Arc::clone(&self.bounds)))
     }
 
     /// Narrows what [`Self::read`] reads.
     pub fn read_within(&mut self, bounds: ScanBounds) {
-        self.bounds = self.expiry.has_horizons.then(|| Arc::new(bounds));
+        self.bounds = Arc::new(bounds);
     }
 
     /// Lets [`Self::read`] read all stored rows.
@@ -119,11 +119,8 @@ impl<'a> Context<'a> {
         self.finals.note(table, key);
     }
 
-    /// The same for a window that the step has left out. At level 11, a longer KEEP can make it live again.
+    /// The same for a window that the step has left out.
     pub fn note_left_out(&mut self, table: Option<&str>, key: i64) {
-        if !self.expiry.has_horizons {
-            self.await_keep();
-        }
         if self.is_change() {
             self.note_final(table, key);
         }

@@ -22,8 +22,6 @@ pub(super) struct Expiry {
     pub stream: Arc<Stream>,
     pub database: Arc<DatabaseInfo>,
     pub keep: SourceKeep,
-    /// Whether the stream stores its horizons and reads hidden rows. At level 11 it does neither, and those rows are lost.
-    pub has_horizons: bool,
     clock_jumps: u64,
     /// The start of the step.
     now_ns: i64,
@@ -52,7 +50,7 @@ pub(super) enum Searched {
 pub(super) struct Loss {
     /// What the vgroups have recorded.
     pub deleted: TimeRange,
-    /// What they may have deleted without a record, and at level 11 what they hide.
+    /// What they may have deleted without a record.
     pub assumed: TimeRange,
 }
 
@@ -80,7 +78,6 @@ impl Expiry {
             missing_before: stream.progress.finals.missing_before.unwrap_or(i64::MIN),
             stream,
             database: Arc::clone(&database.info),
-            has_horizons: false,
             clock_jumps: 0,
             now_ns: 0,
             hiding_ns: i64::MIN,
@@ -103,12 +100,7 @@ impl Expiry {
             || (has_policies && self.keep != SourceKeep::of(&self.stream, database));
         if has_changed {
             let new = Self::new(Arc::clone(&self.stream), database);
-            *self = Self {
-                clock_jumps,
-                missing_before: self.missing_before,
-                has_horizons: self.has_horizons,
-                ..new
-            };
+            *self = Self { clock_jumps, missing_before: self.missing_before, ..new };
         }
         self.now_ns = now_ns;
         self.pass_time(now_ns);
@@ -165,7 +157,7 @@ impl Expiry {
 
     /// The loss of all tables, by the last answers.
     pub fn summary(&self) -> Loss {
-        let of = |all: &Retention| self.loss(all, all.keep_minutes, all.may_hide_rows, all.deleted);
+        let of = |all: &Retention| self.loss(all, all.keep_minutes, all.deleted);
         // The clock may have been far ahead at the drop.
         let dropped = self.stream.progress.finals.dropped_before.map(|edge| {
             let is_ahead = edge > self.database.options.precision.ticks_from_ns(self.now_ns);
@@ -183,16 +175,9 @@ impl Expiry {
     }
 
     /// The loss of one table of `vgroup`, or of all.
-    pub fn loss(
-        &self,
-        vgroup: &Retention,
-        keep_minutes: u64,
-        may_hide: bool,
-        deleted: Option<TimeRange>,
-    ) -> Loss {
-        let edge = self.edge(keep_minutes);
+    pub fn loss(&self, vgroup: &Retention, keep_minutes: u64, deleted: Option<TimeRange>) -> Loss {
         let likely_before = vgroup.unrecorded.map_or(i64::MIN, |bounds| bounds.likely_before);
-        let assumed = if may_hide && !self.has_horizons { edge } else { likely_before.min(edge) };
+        let assumed = likely_before.min(self.edge(keep_minutes));
         Loss { deleted: hull(deleted), assumed: before(assumed.max(self.missing_before)) }
     }
 }

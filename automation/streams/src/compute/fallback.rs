@@ -1,7 +1,7 @@
 //! Makes the windows final that have lost rows although no horizon had passed them.
 //!
 //! That happens if expiry did not wait for the stream, if DELETE or DROP TABLE has removed hidden rows, after some restores,
-//! and before a stream has stored its first horizons. At level 11, all final windows are found this way.
+//! and before a stream has stored its first horizons.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -88,12 +88,9 @@ async fn cover(
             .iter()
             .filter(|_| lost.has_results)
             .for_each(|(table, _)| cx.horizons.forget_readings(table));
-        if !cx.is_new
-            && cx.expiry.has_horizons
-            && (lost.is_unexpected || (lost.has_results && lost.is_recorded))
-        {
+        if !cx.is_new && (lost.is_unexpected || (lost.has_results && lost.is_recorded)) {
             cx.note_final(owner.as_deref(), cx.plan().starts(lost.rows).last_inclusive);
-        } else if cx.expiry.has_horizons && lost.has_results {
+        } else if lost.has_results {
             unreported.extend(lost.tables.iter().filter_map(|(table, _)| tables.get_key_value(table)));
         }
     }

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::horizon::{ExpiryHold, ExpiryWait};
-use model::stream::StreamProgress;
 use model::{Clock as _, Result};
 use query::stream::Partitioning;
 
@@ -48,16 +47,19 @@ pub(super) struct Finality {
 }
 
 impl Finality {
-    pub const fn new(progress: &StreamProgress) -> Self {
-        let (hold, phase) = (progress.hold, Phase::Waiting(i64::MAX));
-        Self {
-            phase,
+    /// Continues from the checkpoint of `expiry`'s stream, with a check of what the source has lost meanwhile.
+    pub fn new(expiry: &Expiry, now_ns: i64) -> Self {
+        let hold = expiry.stream.progress.hold;
+        let mut finality = Self {
+            phase: Phase::Waiting(i64::MAX),
             hold,
             valid_hold: None,
-            keep_changed_ns: 0,
-            is_check_due: false,
+            keep_changed_ns: expiry.stream.keep_changed_ns,
+            is_check_due: true,
             is_new: hold.is_none(),
-        }
+        };
+        finality.restart(expiry, now_ns);
+        finality
     }
 
     /// Starts again, after a change of KEEP or a jump of the clock.

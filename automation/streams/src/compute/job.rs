@@ -174,7 +174,7 @@ impl Job {
         let first_row = first_key.saturating_sub(cx.plan().window().gap_ticks()).saturating_sub(1);
         if !cx.expiry.is_recent(first_row, cx.engine.clock().now_ns()) {
             let tables = self.others.is_none().then(|| self.by_table.keys().cloned().collect());
-            let bounds = cx.bounds.clone();
+            let bounds = Arc::clone(&cx.bounds);
             cx.read_all();
             if Box::pin(fallback::after_read(cx, children, tables, first_row)).await? {
                 return Err(cx.repeat());

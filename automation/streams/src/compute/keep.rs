@@ -1,9 +1,8 @@
 //! Follows the KEEP of the source and the target, and hands the horizons to the runner, which stores them.
 
+use model::Result;
 use model::horizon::StoredHorizons;
-use model::{Feature, Result};
 
-use super::horizons::Horizons;
 use super::{Computation, expiry, ranges};
 use crate::horizon_store;
 use crate::source_keep::SourceKeep;
@@ -20,19 +19,10 @@ impl Computation {
         let has_changed = self.expiry.follow(source, self.engine.clock().status().jumps, now_ns);
         let keep_changed_ns =
             metadata.stream_by_id(self.stream.id).map_or(0, |stream| stream.keep_changed_ns);
-        let is_upgraded = !self.expiry.has_horizons && metadata.level().has(Feature::StreamHorizons);
-        // At level 11 the horizons follow what KEEP hides, so they can fall.
-        if !self.expiry.has_horizons && (has_changed || is_upgraded) && self.horizons.is_unsaved {
-            self.horizons = Horizons::from_stored(&self.definition.plan, StoredHorizons::default());
-        }
         let store = horizon_store::uid(&metadata);
         let was_dropped = std::mem::replace(&mut self.store, store).is_some_and(|known| Some(known) != store);
         self.horizons.is_unsaved |= was_dropped && !self.horizons.all().is_empty();
-        self.expiry.has_horizons |= is_upgraded;
-        self.finality.is_check_due |= is_upgraded;
-        if self.expiry.has_horizons
-            && (has_changed || is_upgraded || keep_changed_ns != self.finality.keep_changed_ns)
-        {
+        if has_changed || keep_changed_ns != self.finality.keep_changed_ns {
             (self.finality.keep_changed_ns, self.save_due_ns) = (keep_changed_ns, 0);
             self.finality.restart(&self.expiry, now_ns);
         }
@@ -48,7 +38,7 @@ impl Computation {
 
     /// The horizons, if they have to be stored now. The stream must be settled.
     pub(crate) fn unsaved_horizons(&self, now_ns: i64) -> Option<StoredHorizons> {
-        let is_due = self.expiry.has_horizons && self.horizons.is_unsaved && self.save_due_ns <= now_ns;
+        let is_due = self.horizons.is_unsaved && self.save_due_ns <= now_ns;
         is_due.then(|| self.horizons.to_stored(&|table| self.worker.children.untraced(table)))
     }
 
@@ -64,7 +54,7 @@ impl Computation {
 
     /// Lets the next checkpoint release the rows that the stored horizons have passed. Returns whether they are stored.
     pub(crate) fn renew_hold(&mut self, now_ns: i64) -> bool {
-        let is_saved = self.expiry.has_horizons && !self.horizons.is_unsaved;
+        let is_saved = !self.horizons.is_unsaved;
         if is_saved {
             let (plan, all) = (&self.definition.plan, self.horizons.all());
             let next = plan.cover_starts(ranges::after(all)).filter(|_| !all.is_empty());

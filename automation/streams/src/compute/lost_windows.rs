@@ -104,8 +104,7 @@ async fn with_results(
     let (plan, points) = (cx.plan(), first_points(cx, lost).await?);
     let is_variable = plan.window().is_variable();
     // Release 0.4.0 has left parts of final windows without a result up to this time.
-    let ignored_until =
-        cx.finals.ignored_until.filter(|_| is_variable && (cx.is_new || !cx.expiry.has_horizons));
+    let ignored_until = cx.finals.ignored_until.filter(|_| is_variable && cx.is_new);
     let (mut partitions, mut shared, mut tables) = (HashMap::new(), None, HashMap::new());
     for (owner, lost) in lost {
         let point = lost.tables.iter().filter_map(|(table, _)| points.get(table)).max().copied();

@@ -175,6 +175,7 @@ impl Computation {
                 (!create.fill_history).then(|| plan.precision().ticks_from_ns(stream.created_ns));
             let source = Arc::clone(engine.cache().catalog().database(&stream.source_database)?);
             let (expiry, pass) = (Expiry::new(Arc::new(stream.clone()), &source), &stream.progress.backfill);
+            let finality = Finality::new(&expiry, cx.now_ns);
             let has_begun = pass.as_ref().is_some_and(|pass| pass.next_time.is_some());
             let stored = Box::pin(horizon_store::load(engine, stream.target_uid)).await?;
             let children = Children::remembering(&stored.tables);
@@ -202,7 +203,7 @@ impl Computation {
                 is_search_due: false,
                 finals: stream.progress.finals.clone(),
                 horizons,
-                finality: Finality::new(&stream.progress),
+                finality,
                 final_until: stream.progress.final_until,
                 save_due_ns: 0,
                 store: horizon_store::uid(&engine.metadata()),
@@ -262,7 +263,7 @@ impl Computation {
     /// Starts to recompute the target from all stored rows, because records were lost.
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
-        self.finality.is_check_due |= self.expiry.has_horizons;
+        self.finality.is_check_due = true;
         // The mark of a power failure is among the skipped records, if the checkpoint had passed a lost one.
         self.note_lost_rows();
         self.worker.schedule.include_history();
@@ -305,8 +306,8 @@ impl Computation {
         self.worker.schedule.save(progress);
         progress.finals.clone_from(&self.finals);
         self.expiry.save(&mut progress.finals);
-        progress.small_drop = self.small_drop.filter(|_| self.expiry.has_horizons);
-        progress.goes_on = self.expiry.has_horizons && progress.last_error.is_some();
+        progress.small_drop = self.small_drop;
+        progress.goes_on = progress.last_error.is_some();
         (progress.hold, progress.final_until) = (self.finality.hold(), self.final_until);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());
     }

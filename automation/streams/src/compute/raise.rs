@@ -30,7 +30,7 @@ impl Raise {
     /// Reads what it needs, and changes nothing.
     pub async fn prepare(cx: &Context<'_>, mut keys: HashMap<Owner, TimeRange>) -> Result<Self> {
         keys.retain(|_, keys| !keys.is_empty());
-        let needs_readings = cx.plan().has_counters() && cx.expiry.has_horizons;
+        let needs_readings = cx.plan().has_counters();
         let tables = if needs_readings && keys.contains_key(&None) {
             all_tables(cx).await?
         } else {

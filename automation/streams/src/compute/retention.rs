@@ -106,7 +106,7 @@ pub(super) async fn of_tables(
                 if table.keep_minutes < keep.usual_minutes {
                     return Err(cx.repeat());
                 }
-                let loss = cx.expiry.loss(&answer, table.keep_minutes, table.may_hide_rows, table.deleted);
+                let loss = cx.expiry.loss(&answer, table.keep_minutes, table.deleted);
                 let found = TableLoss { uid: table.uid, keep_minutes: table.keep_minutes, loss };
                 losses.insert(table.name.as_str().into(), found);
             }

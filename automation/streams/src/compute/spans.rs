@@ -21,11 +21,7 @@ pub(super) struct Span {
 /// The span from the horizons on comes last.
 pub(super) async fn of(cx: &mut Context<'_>, children: &Children, parts: Vec<Part>) -> Result<Vec<Span>> {
     let plan = cx.plan();
-    let mut allowed = cx.cut_at.map_or(TimeRange::ALL, before);
-    if !cx.expiry.has_horizons {
-        // Older results may come from another source.
-        allowed.first = plan.first_open(cx.expiry.kept_from());
-    }
+    let allowed = cx.cut_at.map_or(TimeRange::ALL, before);
     let (mut earlier, mut later) = (Vec::new(), Vec::new());
     for part in parts {
         let finals = cx.horizons.range(part.table_name());
@@ -59,7 +55,7 @@ pub(super) async fn of(cx: &mut Context<'_>, children: &Children, parts: Vec<Par
         let tables: Option<Vec<Arc<str>>> =
             later.iter().map(|part| Some(Arc::clone(&part.table.as_ref()?.0))).collect();
         let mut bounds = cx.horizons.bounds(plan, tables.as_deref());
-        bounds.time = bounds.time.intersect(cx.cut_at.map_or(TimeRange::ALL, before));
+        bounds.time = bounds.time.intersect(allowed);
         spans.push(Span { parts: later, bounds });
     }
     Ok(spans)

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use mnode::StableChange;
 use model::stream::Trigger;
 use model::{DataType, Result};
+use query::source::{ScanBounds, TimeRange};
 use query::stream::CounterSeries;
 use routing::MetadataChange;
 
@@ -77,7 +78,7 @@ impl Computation {
             expiry: self.expiry.clone(),
             horizons: std::mem::take(&mut self.horizons),
             hold: self.finality.valid_hold,
-            bounds: None,
+            bounds: Arc::new(ScanBounds::within(TimeRange::ALL)),
             cut_at: None,
             has_backlog: self.finality.hold().is_none(),
             is_new: false,
@@ -96,7 +97,6 @@ impl Computation {
             skipped_results: 0,
             wider_tag: None,
         };
-        cx.read_all();
         let report = self.work(&mut cx, now_ns).await;
         (self.expiry, self.finals) = (cx.expiry.clone(), std::mem::take(&mut cx.finals));
         self.horizons = std::mem::take(&mut cx.horizons);

@@ -1,4 +1,4 @@
-//! Rows that are lost before a horizon has passed them, and streams at level 11.
+//! Rows that are lost before a horizon has passed them.
 
 use super::{DAILY, DAY_MS, Meters, SHARED};
 
@@ -12,7 +12,7 @@ const VARIABLE: [&str; 5] = [
 
 impl Meters {
     /// Deletes the days before `day` without waiting for the stream.
-    async fn expire_paused(&self, day: i64) {
+    pub(super) async fn expire_paused(&self, day: i64) {
         self.f.sql("PAUSE STREAM st").await;
         self.expire("STABLE raw.m", day).await;
         self.f.sql("RESUME STREAM st").await;
@@ -153,49 +153,6 @@ async fn results_of_an_earlier_source_stay() {
         m.write("a", &[(-1, 6, 8)]).await;
         m.create("", "SUM(v)", window).await;
         assert_eq!(m.run().await, "1:1 1:4 1:8", "{window}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn at_level_11_hidden_rows_are_lost_until_keep_shows_them() {
-    for window in [DAILY, SHARED].into_iter().chain(VARIABLE) {
-        let m = Meters::at_level_11().await;
-        m.create("", "SUM(v)", window).await;
-        m.write("a", &[(-5, 6, 1), (-5, 18, 2), (-2, 6, 4), (-2, 18, 8)]).await;
-        m.run().await;
-        m.keep_from("DATABASE raw", -5).await;
-        m.write("a", &[(-5, 18, 3), (-2, 18, 9)]).await;
-        assert_eq!(m.run().await, "1:3 1:13", "{window}");
-        assert_ne!(m.status("final_changes").await, "0", "{window}");
-        m.raise_keep().await;
-        assert_eq!(m.run().await, "1:4 1:13", "{window}");
-        assert_eq!(m.status("final_until").await, "", "{window}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn finalizing_stores_the_first_horizons_and_rewrites_no_result() {
-    for window in [DAILY, SHARED, "PARTITION BY tbname, k SESSION(ts, 13h)"] {
-        let m = Meters::at_level_11().await;
-        m.create("", "INCREASE(v)", window).await;
-        m.write("a", &[(-20, 6, 100), (-20, 9, 101), (-3, 6, 150), (-3, 9, 151), (-2, 6, 155)]).await;
-        m.run().await;
-        // Expiry does not wait.
-        m.f.sql("FLUSH DATABASE raw").await;
-        m.keep_from("STABLE raw.m", -5).await;
-        m.f.sql("TRIM DATABASE raw").await;
-        m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
-        assert_eq!(m.run().await, "1:1 1:50 2:4", "{window}");
-
-        let (changes, mut supervisor) =
-            (m.status("final_changes").await, crate::StreamSupervisor::start(&m.f.engine));
-        m.f._node.mnode().raise_level_if_alone().await.unwrap();
-        m.f.await_rows("SELECT COUNT(final_until) FROM information_schema.ins_streams", &["1"]).await;
-        supervisor.stop().await;
-        assert_eq!([m.run().await, m.status("final_changes").await], ["1:1 1:50 2:4", &changes], "{window}");
-        m.expire("STABLE raw.m", -1).await;
-        m.write("a", &[(0, 0, 160)]).await;
-        assert_eq!(m.run().await, "1:1 1:50 2:4 2:5", "{window}");
     }
 }
 

@@ -4,11 +4,10 @@ mod acceptance;
 mod changes;
 mod fallback;
 mod readings;
+mod upgrade;
 mod variable;
 
-use std::sync::Arc;
-
-use model::{Clock as _, ClusterLevel};
+use model::Clock as _;
 
 use super::Fixture;
 use crate::StreamSupervisor;
@@ -26,18 +25,7 @@ struct Meters {
 
 impl Meters {
     async fn new() -> Self {
-        Self::at_level(ClusterLevel::NEWEST).await
-    }
-
-    async fn at_level_11() -> Self {
-        Self::at_level(ClusterLevel::PREVIOUS).await
-    }
-
-    async fn at_level(level: ClusterLevel) -> Self {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(wal::StdDisk));
-        let f = Fixture::open_at_level(dir, disk, Arc::default(), level, |_| {}).await;
-        assert_eq!(f.engine.metadata().level(), level);
-        let f = f.populated().await;
+        let f = Fixture::new().await;
         f.sql("CREATE DATABASE raw VGROUPS 2 DURATION 1d KEEP 100d").await;
         f.sql("CREATE STABLE raw.m (ts TIMESTAMP, v INT, s INT) TAGS (k INT)").await;
         Self { start_ms: f.engine.clock().now_ns() / 1_000_000, f }

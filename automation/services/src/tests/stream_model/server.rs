@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use model::Clock as _;
 use model::horizon::StoredHorizons;
-use node::local::data_dir::DataDir;
 use node::restore::{finish_restore, plan_restore};
 use routing::{FileRange, SystemClock};
 use stored_types::pb::horizons as pb;
@@ -258,19 +257,9 @@ impl Server {
 
     /// Returns the directory and the clock's time.
     async fn close(&mut self) -> (TempDir, i64) {
-        let Fixture { engine, services, root, _node: node, _dir: dir } = self.fixture.take().unwrap();
-        engine.begin_shutdown();
-        node.close().await.unwrap();
-        let now_ns = engine.clock().now_ns();
-        drop((engine, services, root, node));
-        // Cancelled tasks hold the directory until they are dropped.
-        let released = async {
-            while DataDir::open(dir.path()).is_err() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
-        (dir, now_ns)
+        let fixture = self.fixture.take().unwrap();
+        let now_ns = fixture.engine.clock().now_ns();
+        (fixture.close().await, now_ns)
     }
 }
 
