@@ -1,38 +1,12 @@
 //! The mappings of Kafka producers, and the batches that are written by them.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-
-use engine::Session;
-use model::source_pack::{KafkaRecord, Message, Messages, Outcome};
-use model::{Code, Result};
+use model::Code;
+use model::source_pack::Outcome;
 
 use super::source_packs::marks;
 use super::{Fixture, PASSWORD, log_in};
-use crate::PendingOutcomes;
 
 const BY_KEY: &str = "CREATE KAFKA MAPPING k INTO d.m TABLE 't_${key}' TAGS (site = '${header.site}')";
-const FIRST_MS: i64 = 1_700_000_000_000;
-
-impl Fixture {
-    /// Sends keys and values to the mapping `k`, one millisecond apart.
-    pub(super) async fn produce(
-        &self,
-        session: &Session,
-        all: &[(Option<&str>, &str)],
-    ) -> Result<PendingOutcomes> {
-        let mut messages = Messages::default();
-        for (&(key, value), time_ms) in all.iter().zip(FIRST_MS..) {
-            let key = key.map(str::as_bytes);
-            let record = Some(KafkaRecord { key, partition: 0, offset: -1, timestamp_ms: Some(time_ms) });
-            messages.push(Message { topic: "k", payload: value.as_bytes(), record });
-            messages.push_header("site", b"north");
-        }
-        let mapping = Arc::clone(self.engine.metadata().kafka().mapping("k").unwrap());
-        let has_begun = AtomicBool::default();
-        self.services.producers.begin(session, "app", &mapping, Arc::new(messages), &has_begun).await
-    }
-}
 
 #[tokio::test]
 async fn records_become_rows_and_each_that_gives_none_is_logged() {

@@ -1,4 +1,4 @@
-//! Seeded choices for the model tests.
+//! Seeded choices for the model tests. The tests of `automation/streams` include this file too.
 
 use std::ops::Range;
 

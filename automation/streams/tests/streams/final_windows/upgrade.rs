@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use stored_types::pb::mnode as pb;
+use streams::StreamSupervisor;
 
 use super::{DAILY, Fixture, Meters, SHARED};
-use crate::StreamSupervisor;
 
 impl Meters {
     /// Restarts without the horizons, and without the fields of the stream that release 0.4.0 did not store.

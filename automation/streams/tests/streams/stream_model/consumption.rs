@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::server::Server;
 use super::source::{Change, Rows, Source, TABLES};
 use super::windows::window_of;
-use crate::tests::random::{Random, seeds};
+use crate::random::{Random, seeds};
 
 const LIMIT: i64 = 50;
 const HOURS: i64 = 48;

@@ -2,9 +2,9 @@
 
 use engine::Outcome;
 use model::Zone;
+use streams::StreamSupervisor;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 const MINUTE_MS: i64 = 60_000;
 /// 2024-03-30 00:00 in Berlin. The next day has 23 hours.

@@ -1,9 +1,9 @@
 //! The statements on materialized views.
 
 use model::{Code, SqlDialect, Zone};
+use streams::StreamSupervisor;
 
 use super::{Fixture, PASSWORD, log_in};
-use crate::StreamSupervisor;
 
 const HOURLY: &str = "CREATE MATERIALIZED VIEW hourly AS \
     SELECT time_bucket('1 hour', ts) AS ts, k, increase(v) AS wh FROM s GROUP BY 1, 2, tbname";

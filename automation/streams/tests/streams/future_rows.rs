@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use model::Clock as _;
+use streams::StreamSupervisor;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 const HOUR_MS: i64 = 3_600_000;
 const HOUR_NS: i64 = HOUR_MS * 1_000_000;

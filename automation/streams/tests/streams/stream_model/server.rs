@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use engine::service::ServiceHooks as _;
 use futures::TryStreamExt as _;
 use model::Clock as _;
 use model::horizon::StoredHorizons;
@@ -12,6 +13,7 @@ use node::restore::{finish_restore, plan_restore};
 use routing::{FileRange, SystemClock};
 use stored_types::pb::horizons as pb;
 use stored_types::v2::decode;
+use streams::StreamSupervisor;
 use tempfile::TempDir;
 
 use super::power::{RebootedDisk, Snapshot};
@@ -19,8 +21,7 @@ use super::results::{FinalHours, Row};
 use super::source::{BUCKET_HOURS, CHILD, Change, KeepOf, Rows, Source, TABLES};
 use super::stream::{STREAMS, Window};
 use super::windows::window_of;
-use crate::StreamSupervisor;
-use crate::tests::Fixture;
+use crate::Fixture;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Hour 0 is 2100-01-01. A restore reads the system's clock, which must not be later.
@@ -97,7 +98,7 @@ impl Server {
     /// Waits until the streams have advanced their horizons.
     pub async fn await_horizons(&self) {
         self.fixture().engine.clock().end_grace();
-        assert_eq!(self.fixture().services.streams.await_horizons("raw").await.unwrap(), None);
+        assert_eq!(self.fixture().services.await_horizons("raw").await.unwrap(), None);
     }
 
     pub fn start_streams(&self) -> StreamSupervisor {

@@ -78,7 +78,7 @@ async fn the_horizons_go_with_their_target() {
     m.f.sql("DROP STREAM st").await;
     let count = "SELECT COUNT(*) FROM _executor.stream_horizons";
     assert_eq!(m.f.sql(count).await, ["1"]);
-    let mut supervisor = crate::StreamSupervisor::start(&m.f.engine);
+    let mut supervisor = streams::StreamSupervisor::start(&m.f.engine);
     m.f.sql("DROP STABLE r").await;
     m.f.await_rows(count, &["0"]).await;
     supervisor.stop().await;
@@ -113,7 +113,7 @@ async fn a_running_stream_stores_its_horizons_again_if_their_database_is_dropped
     m.create("", "INCREASE(v)", DAILY).await;
     m.write("a", &[(-9, 6, 100)]).await;
     m.expire("STABLE raw.m", -5).await;
-    let mut supervisor = crate::StreamSupervisor::start(&m.f.engine);
+    let mut supervisor = streams::StreamSupervisor::start(&m.f.engine);
     m.write("b", &[(-2, 6, 1)]).await;
     m.f.await_rows("SELECT COUNT(*) FROM r", &["2"]).await;
     m.f.sql("DROP DATABASE _executor").await;
@@ -131,7 +131,7 @@ async fn trim_waits_for_a_stream_that_skips_a_result() {
     m.f.sql("CREATE STABLE r (w TIMESTAMP, total BIGINT, label VARCHAR(1)) TAGS (k INT)").await;
     let query = format!("SELECT _wstart, INCREASE(v), CAST(MAX(s) + 9 AS VARCHAR(8)) FROM raw.m {DAILY}");
     m.f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE INTO r TAGS (k) AS {query}")).await;
-    let mut supervisor = crate::StreamSupervisor::start(&m.f.engine);
+    let mut supervisor = streams::StreamSupervisor::start(&m.f.engine);
     m.write("a", &[(-20, 6, 90), (-9, 6, 100)]).await;
     m.f.await_rows("SELECT status FROM information_schema.ins_streams", &["failed"]).await;
     m.f.sql("FLUSH DATABASE raw").await;

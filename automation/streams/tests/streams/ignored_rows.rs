@@ -1,10 +1,8 @@
 //! What streams leave out, and the tags of their targets.
 
-use engine::Outcome;
-use model::Zone;
+use streams::StreamSupervisor;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 const HOURLY: &str = "SELECT _wstart AS ts, SUM(v) AS total FROM s PARTITION BY k INTERVAL(1h)";
 
@@ -27,14 +25,6 @@ impl Fixture {
             *count = self.column(&self.root, &sql, index).await.unwrap()[0].parse().unwrap();
         }
         counts
-    }
-
-    pub(super) async fn note(&self, sql: &str) -> Option<String> {
-        let cx = self.engine.context(Some("d".into()), Zone::UTC);
-        match self.engine.execute(&self.root, &cx, sql).await.unwrap() {
-            Outcome::Noted(note) => Some(note),
-            _ => None,
-        }
     }
 
     /// Writes one row at each of the `minutes` after 1970.

@@ -1,42 +1,11 @@
 //! The time zone of a stream, and streams under a wrong clock.
 
-use std::time::Duration;
-
 use model::Zone;
-use node::local::data_dir::DataDir;
-use tempfile::TempDir;
+use streams::StreamSupervisor;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
-
-impl Fixture {
-    pub(super) async fn await_rows(&self, sql: &str, expected: &[&str]) {
-        let matched = async {
-            while self.sql(sql).await != expected {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), matched).await.expect(sql);
-    }
-
-    /// Closes the node, and returns its directory once that can be opened again.
-    pub(super) async fn close(self) -> TempDir {
-        let Self { engine, services, root, _node: node, _dir: dir } = self;
-        engine.begin_shutdown();
-        node.close().await.unwrap();
-        drop((engine, services, root, node));
-        // Cancelled tasks hold the directory until they are dropped.
-        let released = async {
-            while DataDir::open(dir.path()).is_err() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
-        dir
-    }
-}
 
 #[tokio::test]
 async fn a_stream_shows_its_statement_and_time_zone() {

@@ -7,7 +7,7 @@ use super::server::Server;
 use super::source::{Change, Source};
 use super::windows::window_of;
 use super::workload::{Operation, Workload};
-use crate::tests::random::seeds;
+use crate::random::seeds;
 
 const NOW: i64 = 134;
 const OPTIONS: &str = "TRIGGER AT_ONCE IGNORE EXPIRED 0 FILL_HISTORY 1";

@@ -8,11 +8,11 @@ use futures::future::BoxFuture;
 use model::{DnodeId, Error, Release, Result};
 use node::local::data_dir::DataDir;
 use routing::{ClusterView, DnodeLoad, DnodeReport, MemoryMeter, ScrubStatus};
+use streams::StreamSupervisor;
 use tokio::sync::watch;
 use wal_sim::SimDisk;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 /// The view of dnode 2, while all vgroups are on dnode 1. That node answers once, and then only after its restart.
 #[derive(Debug)]

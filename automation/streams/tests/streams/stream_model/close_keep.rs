@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::server::Server;
 use super::source::{Change, KeepOf, Rows, Source};
-use crate::tests::random::{Random, seeds};
+use crate::random::{Random, seeds};
 
 const NOW: i64 = 1_200;
 const ROUNDS: usize = 6;

@@ -8,9 +8,9 @@ mod upgrade;
 mod variable;
 
 use model::Clock as _;
+use streams::StreamSupervisor;
 
 use super::Fixture;
-use crate::StreamSupervisor;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::source::{AHEAD_HOURS_MAX, BUCKET_HOURS, Change, KeepOf, Rows, Source, TABLES};
-use crate::tests::random::Random;
+use crate::random::Random;
 
 const TAGS: i64 = 3;
 const DECADE_HOURS: i64 = 87_600;
