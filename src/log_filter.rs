@@ -32,6 +32,7 @@ const CRATES: &[&str] = &[
     "streams",
     "system_logs",
     "vnode",
+    "vnode_store",
     "wal",
     "datafusion",
     "h2",

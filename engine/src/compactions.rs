@@ -9,7 +9,7 @@ use model::{Code, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use query::source::TimeRange;
 use routing::VnodeClient;
-use vnode::store::CompactionProgress;
+use store::CompactionProgress;
 
 /// The progress of a run in one vgroup.
 #[derive(Clone, Debug)]

@@ -22,7 +22,7 @@ use model::{
 };
 use query::source::{TableFilter, TableListRequest, TagCondition};
 use query::stream::is_stream_child;
-use vnode::value_array;
+use store::value_array;
 
 use crate::engine::Engine;
 use crate::session::Session;

@@ -1,31 +1,9 @@
-//! What DROP DAMAGED FILE learns from each replica, and what it logs.
+//! What DROP DAMAGED FILE learns from each replica.
 
 use model::TableUid;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
-
-/// A damaged file to give up. The WAL stores it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Discard {
-    /// The super table or normal table.
-    pub owner: TableUid,
-    /// Every replica that has this file removes it.
-    pub file: DiscardedFile,
-    /// With several replicas, the file's tables. They lose all rows in its time range: replicas divide their rows into
-    /// different files, so only that leaves them equal.
-    pub deleted_tables: Option<Vec<TableUid>>,
-}
-
-/// Identifies a file. Replicas, and a replay of the WAL, can give one name to different files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiscardedFile {
-    /// Name within the data directory.
-    pub name: String,
-    /// CRC-32 of the intact file.
-    pub checksum: u32,
-    /// The time range of its rows.
-    pub time: TimeRange,
-}
+use store::DiscardedFile;
 
 /// A data file after its replica has read all of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,7 +18,7 @@ pub struct InspectedFile {
     pub owner: String,
     /// `None` if it is intact. Otherwise the existing tables with rows in it, or all that may have some if its index is lost.
     pub lost: Option<Vec<LostRows>>,
-    /// The rows that those tables have in its time range in intact files and in memory. See [`Discard::deleted_tables`].
+    /// The rows that those tables have in its time range in intact files and in memory. See [`store::Discard::deleted_tables`].
     pub intact_rows: u64,
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use store::{DiskSize, MeasureDisk};
 use tokio::time::{Instant, timeout};
 
 use crate::blocking::blocking;
@@ -21,27 +22,13 @@ const HEADROOM_DIVISOR: u64 = 16;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const MEASURE_MAX: Duration = Duration::from_secs(5);
 
-/// The size of a file system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskSize {
-    /// What the server can still use.
-    pub free_bytes: u64,
-    /// The capacity.
-    pub total_bytes: u64,
+fn headroom(disk: DiskSize) -> u64 {
+    HEADROOM_BYTES_MAX.min(disk.total_bytes / HEADROOM_DIVISOR)
 }
 
-impl DiskSize {
-    fn headroom(self) -> u64 {
-        HEADROOM_BYTES_MAX.min(self.total_bytes / HEADROOM_DIVISOR)
-    }
-
-    fn missing_headroom(self) -> u64 {
-        self.headroom().saturating_sub(self.free_bytes)
-    }
+fn missing_headroom(disk: DiskSize) -> u64 {
+    headroom(disk).saturating_sub(disk.free_bytes)
 }
-
-/// Measures a file system. It may block.
-pub type MeasureDisk = Arc<dyn Fn() -> Option<DiskSize> + Send + Sync>;
 
 /// Why held segments are deleted before their time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,18 +112,18 @@ impl HeldSpace {
         let held: u64 = holders.iter().map(|holder| holder.bytes).sum();
         let excess = self.bound(disk).map_or(0, |bound| held.saturating_sub(bound));
         let freed = self.release(&mut holders, excess, Shortage::Bound).await;
-        let missing = disk.map_or(0, DiskSize::missing_headroom).saturating_sub(freed);
+        let missing = disk.map_or(0, missing_headroom).saturating_sub(freed);
         self.release(&mut holders, missing, Shortage::Disk).await;
     }
 
     /// Whether the disk has less than its headroom.
     pub(crate) async fn is_disk_short(&self) -> bool {
-        self.disk_size().await.is_some_and(|disk| disk.missing_headroom() > 0)
+        self.disk_size().await.is_some_and(|disk| missing_headroom(disk) > 0)
     }
 
     /// How much must be freed so that a new file of `bytes` leaves the headroom. 0 if the disk cannot be measured.
     pub(crate) async fn missing_for(&self, bytes: u64) -> u64 {
-        let missing = |disk: DiskSize| disk.headroom().saturating_add(bytes).saturating_sub(disk.free_bytes);
+        let missing = |disk: DiskSize| headroom(disk).saturating_add(bytes).saturating_sub(disk.free_bytes);
         self.disk_size().await.map_or(0, missing)
     }
 
@@ -144,7 +131,7 @@ impl HeldSpace {
     pub(crate) fn space_forecast(&self, vnode: &dyn HeldSegments) -> Option<SpaceForecast> {
         let (disk, holders) = (self.measure.as_ref().and_then(|measure| measure()), self.holders());
         let held: u64 = holders.iter().map(|holder| holder.bytes).sum();
-        let room = disk.map(|disk| held.saturating_add(disk.free_bytes).saturating_sub(disk.headroom()));
+        let room = disk.map(|disk| held.saturating_add(disk.free_bytes).saturating_sub(headroom(disk)));
         let limit = self.bound(disk).into_iter().chain(room).min()?;
         let others = holders
             .iter()
@@ -204,7 +191,7 @@ impl raft::MakeRoom for HeldSpace {
             if holders.is_empty() {
                 return false;
             }
-            let missing = self.disk_size().await.map_or(0, DiskSize::missing_headroom);
+            let missing = self.disk_size().await.map_or(0, missing_headroom);
             self.release(&mut holders, missing.max(1), Shortage::Disk).await > 0
         })
     }

@@ -1,7 +1,7 @@
 //! A vnode is one partition of a database: a Raft group over a WAL, the state built from that WAL (tables, tags, rows,
-//! committed offsets, owners), Parquet files, scans, and the reader that serves subscriptions.
+//! committed offsets, owners), the plans of scans, and the reader that serves subscriptions.
 //!
-//! The catalog, placement and consumer assignment belong to the mnode, and SQL belongs to `query`.
+//! Memtables and data files belong to [`store`], SQL to `query`, and the catalog, placement and consumer assignment to the mnode.
 //!
 //! [`Vnode`] is the entry point: open, write, scan (it implements [`query::source::VnodeSource`]), subscribe, close.
 //! `docs/internals/positions.md` defines the WAL positions.
@@ -20,19 +20,15 @@
 //! 6. [`propose`]: validates requests and appends them to the WAL.
 //! 7. [`state`], `options`, `served_rows`, `power_loss`, `marker`: the deterministic state machine; options for opening
 //!    a vnode; which row numbers clients hold; the last power failure; small files.
-//! 8. [`record`], [`store`]: WAL record bodies; memtables and data files.
-//! 9. [`cold`]: objects, stubs and the block cache of the cold tier.
-//! 10. `held_space`, `growth`, `arrays`, `block`, `blocking`, `conversion`, `discarded`, `expired`, `flush_trigger`,
-//!     `retention`, `status`: basic types and helpers.
+//! 8. [`record`]: WAL record bodies.
+//! 9. `held_space`, `growth`, `arrays`, `blocking`, `discarded`, `expired`, `flush_trigger`, `retention`, `status`: basic
+//!    types and helpers.
 
 mod arrays;
 mod background;
-pub mod block;
 mod blocking;
 pub mod changes;
 mod checkpoint;
-pub mod cold;
-mod conversion;
 mod digest;
 mod discarded;
 mod expired;
@@ -51,22 +47,20 @@ mod scan;
 mod served_rows;
 pub mod state;
 mod status;
-pub mod store;
 pub mod subscribe;
 mod verify;
 mod vnode;
 mod wire;
 
-pub use arrays::value_array;
 pub use blocking::set_memory_release;
 pub use checkpoint::{
     ExportedCheckpoint, RestoredVnode, VnodeRestore, files_past_keep_local, rescue_child, restore,
     restore_with_stubs,
 };
 pub use digest::Digest;
-pub use discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
+pub use discarded::{InspectedFile, LostRows};
 pub use expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};
-pub use held_space::{DiskSize, HeldSpace, MeasureDisk};
+pub use held_space::HeldSpace;
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
     ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
@@ -81,7 +75,7 @@ pub use state::{GENERATED_AHEAD_MAX_NS, KeepVersion};
 pub use status::{
     Direction, GroupOffsets, Migrated, RowOffset, SnapshotOffsets, VnodeCounts, VnodePositions,
 };
-pub use store::{DamagedFile, VnodeMemory};
+pub use store::{DamagedFile, Discard, DiscardedFile, DiskSize, MeasureDisk, VnodeMemory};
 pub use verify::{FileReport, check_recoverable, has_released_rows, verify_files};
 pub use vnode::{Backlog, BacklogRequest, BucketCopy, BucketRepair, BucketRequest, PendingWrite, Vnode};
 

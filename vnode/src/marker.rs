@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::Result;
+use store::io_error;
 use wal::Disk;
 
 use crate::blocking::blocking;
-use crate::store::io_error;
 
 /// `None` if the file is missing, empty or damaged. Blocks.
 pub(crate) fn read<const N: usize>(disk: &dyn Disk, path: &Path) -> Option<[i64; N]> {

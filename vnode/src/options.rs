@@ -7,10 +7,10 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use model::{DatabaseInfo, DnodeId, Result, ServiceReader, Version, VgroupId};
 use serde::{Deserialize, Serialize};
+use store::VnodeMemory;
+use store::cold::ColdTier;
 
-use crate::cold::ColdTier;
 use crate::held_space::HeldSpace;
-use crate::store::VnodeMemory;
 
 /// The identity and location of a vnode.
 #[derive(Clone, Debug)]

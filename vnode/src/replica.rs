@@ -10,6 +10,7 @@ use model::{
 };
 use parking_lot::{Mutex, RwLock};
 use raft::Group;
+use store::{SchemaSource, VnodeMemory};
 use tokio::sync::watch;
 use wal::{Disk, Kind};
 
@@ -21,7 +22,6 @@ use crate::propose::Proposer;
 use crate::record::{Interest, OffsetRecord};
 use crate::served_rows::{ServedRows, TrackingMode};
 use crate::state::{Feed, VnodeState};
-use crate::store::{SchemaSource, VnodeMemory};
 
 /// This node's replica of a vgroup: the Raft group, its state machine and the proposer.
 pub(crate) struct Replica {

@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
+use store::io_error;
 use wal::disk::FileIdentity;
 use wal::{Disk, DiskFile};
 
 use crate::blocking::blocking;
 use crate::marker;
-use crate::store::io_error;
 
 /// Holds its own [`file_id`], the id of the page cache, the served number when it was written, and the limit.
 pub(crate) const LIMIT_FILE: &str = "served-limit";

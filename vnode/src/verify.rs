@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use model::{Code, Error, Result, VgroupId};
+use store::{FileMeta, verify_file};
 use wal::Disk;
 
 use crate::checkpoint::{CheckpointFile, DATA_DIR, Recovery, Writers, inspect};
-use crate::store::{FileMeta, verify_file};
 
 /// How often a checkpoint is read again that a server may have been writing.
 const TRIES: usize = 3;

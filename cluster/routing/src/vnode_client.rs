@@ -12,8 +12,8 @@ use model::{
 use query::source::{TableListRequest, TimeRange, VnodeSource};
 use query::topic::Failures;
 use serde::{Deserialize, Serialize};
+use store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{
     DropLosses, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest,
 };

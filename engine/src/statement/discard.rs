@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, Int32Array, Int64Array, StringArray};
 use futures::future::BoxFuture;
 use model::{Code, DataType, DnodeId, Error, Result, VgroupId, format_timestamp};
 use routing::Maintenance;
-use vnode::store::{bucket_in_name, data_file_name};
+use store::{bucket_in_name, data_file_name};
 use vnode::{Discard, InspectedFile, LostRows};
 
 use crate::engine::Engine;

@@ -8,7 +8,7 @@ use model::{Code, Error, Origin, Result, TableInfo, TableUid, TopicId, Version, 
 use parking_lot::Mutex;
 use query::source::{TableListRequest, TimeRange};
 use routing::*;
-use vnode::store::CompactionProgress;
+use store::CompactionProgress;
 use vnode::subscribe::SubscribeRequest;
 use vnode::{CommitRequest, DeleteOutcome, DeleteRequest, GroupOffsets, TableDdl, WriteRequest};
 
@@ -131,9 +131,9 @@ forward! {
     retention(request: [vnode::RetentionRequest]) -> vnode::Retention;
     change_lag(from: [Version]) -> u64;
     fence(fence: [vnode::Fence]) -> ();
-    data_files() -> Vec<vnode::store::FileMeta>;
+    data_files() -> Vec<store::FileMeta>;
     check() -> Vec<ReplicaDigest>;
-    inspect_bucket(key: [vnode::store::BucketKey]) -> Vec<(model::DnodeId, Vec<vnode::InspectedFile>)>;
+    inspect_bucket(key: [store::BucketKey]) -> Vec<(model::DnodeId, Vec<vnode::InspectedFile>)>;
     discard_files(discard: [vnode::Discard]) -> ();
     status() -> VnodeStatus;
     migrate(direction: [vnode::Direction]) -> vnode::Migrated;

@@ -6,13 +6,13 @@ use std::sync::{Arc, Weak};
 
 use model::{Result, TableUid};
 use parking_lot::Mutex;
+use store::FileList;
 use tokio::sync::{Notify, watch};
 
 use super::task::{Task, next_wakeup};
 use crate::blocking::blocking_and_release;
 use crate::replica::Replica;
 use crate::state::VnodeState;
-use crate::store::FileList;
 
 /// Loads the last cache of one vnode.
 pub(crate) struct LastCacheLoader {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use model::{Code, Result, Version};
 use parking_lot::Mutex;
+use store::{BucketKey, Charge, CompactionPermit, CompactionProgress, CompactionScope, VnodeMemory};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -13,9 +14,6 @@ use super::task::{Task, next_wakeup};
 use crate::blocking::{blocking, blocking_and_release};
 use crate::checkpoint::Checkpoints;
 use crate::replica::Replica;
-use crate::store::{
-    BucketKey, Charge, CompactionPermit, CompactionProgress, CompactionScope, Holder, VnodeMemory,
-};
 
 /// Jobs share one save of the manifest until their inputs take this much. A save costs more with each file and table of
 /// the vnode, and soon more than a small job.
@@ -219,7 +217,7 @@ impl Throttle {
             () = progress.stopped() => None,
             permit = memory.scheduler.acquire(files) => permit,
         }?;
-        let (charge, runtime) = (memory.budget.charge(Holder::Compactions), Handle::current());
+        let (charge, runtime) = (memory.compaction_charge(), Handle::current());
         Some(Self { permit, charge, progress: Arc::clone(progress), runtime, since: Instant::now() })
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use model::{Code, Result};
 use parking_lot::Mutex;
 use raft::DueSegments;
+use store::CompactionProgress;
 use tokio::time::Instant;
 use wal::CompressOutcome;
 
@@ -14,7 +15,6 @@ use super::compaction::Throttle;
 use super::expiry::Expiry;
 use crate::blocking::blocking_and_release;
 use crate::replica::Replica;
-use crate::store::CompactionProgress;
 
 /// No segment waits longer than this, whatever WAL_RETENTION_PERIOD is.
 const AGE_MAX_S: i64 = 3_600;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use model::horizon::ExpiryWait;
 use model::{DatabaseOptions, Result, ServiceReader, TableKeeps, TableUid};
 use parking_lot::Mutex;
+use store::{CutOffs, OldRows};
 
 use crate::blocking::blocking;
 use crate::propose::expire::cut_off;
 use crate::propose::expire_tables::{Losses, RUNS_MAX, Survey, SurveyedOwner, bucket_cut_offs, runs_max};
 use crate::replica::Replica;
 use crate::state::VnodeState;
-use crate::store::{CutOffs, OldRows};
 
 /// How often one expiry surveys an owner. A survey is outdated if expired rows arrive meanwhile.
 const ATTEMPTS_MAX: u8 = 3;

@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
 use model::{Code, Error, Result, Version, VgroupId};
+use store::Registration;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::compaction::Compactor;
@@ -18,7 +19,6 @@ use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
 use crate::flush_trigger::FlushTrigger;
 use crate::replica::Replica;
-use crate::store::Registration;
 
 /// The longest interval between checks of retention and segment roll periods.
 const TICK: Duration = Duration::from_secs(2);

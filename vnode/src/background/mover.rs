@@ -12,6 +12,8 @@ use futures::future::BoxFuture;
 use model::{Code, DatabaseOptions, Error, Result};
 use parking_lot::Mutex;
 use query::source::TimeRange;
+use store::cold::{ColdTier, TierOptions};
+use store::{BucketKey, CompactionProgress, CompactionScope, Moved, is_old};
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -19,10 +21,8 @@ use tokio::time::Instant;
 use super::compaction::Compactor;
 use crate::blocking::blocking;
 use crate::checkpoint::Checkpoints;
-use crate::cold::{ColdTier, TierOptions};
 use crate::replica::Replica;
 use crate::status::{Direction, Migrated};
-use crate::store::{BucketKey, CompactionProgress, CompactionScope, Moved, is_old};
 
 /// The timer looks for due buckets at least this often.
 const SURVEY_PERIOD_MAX: Duration = Duration::from_secs(30);

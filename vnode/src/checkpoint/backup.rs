@@ -7,15 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Version};
+use store::cold::{ObjectName, RemoteContent, not_configured};
+use store::{FileMeta, open_remote};
 use wal::disk::Access;
 use wal::{Disk, DumpFilter, Kind, WalError};
 
 use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Snapshot};
 use crate::blocking::blocking;
-use crate::cold::{ObjectName, RemoteContent, not_configured};
 use crate::record::{MetaRecord, OffsetRecord};
 use crate::replica::Replica;
-use crate::store::{FileMeta, open_remote};
 
 /// The most remote files that stay open between the reads of backups.
 const BACKUP_READS_MAX: usize = 16;

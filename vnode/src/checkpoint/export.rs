@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Error, Result, Version};
+use store::cold::ObjectName;
+use store::{FileMeta, io_error};
 use wal::Disk;
 
 use super::{Checkpoints, DATA_DIR, Header, Writers};
 use crate::blocking::blocking;
-use crate::cold::ObjectName;
 use crate::replica::Replica;
-use crate::store::{FileMeta, io_error};
 
 impl Checkpoints {
     /// Writes the checkpoint, its data files and the retained WAL to `into`. Flushes and retention wait meanwhile.

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use model::{Code, Error, Result};
 use raft::MakeRoom as _;
+use store::{CompactionOutcome, DataFile, FlushJob, FlushOutcome, Manifest, Moved};
 
 use super::{Checkpoints, Header, Snapshot, holds_unread};
 use crate::blocking::{blocking, blocking_and_release};
 use crate::replica::{Replica, Schemas};
 use crate::state::Dirty;
-use crate::store::{CompactionOutcome, DataFile, FlushJob, FlushOutcome, Manifest, Moved};
 
 /// The state captured at one version.
 struct Captured {

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::Result;
 use parking_lot::Mutex;
+use store::io_error;
 use wal::disk::Access;
 use wal::{Disk, Retention};
 
 use crate::blocking::blocking;
 use crate::marker;
-use crate::store::io_error;
 
 /// A file in the vnode's directory. It is empty, or a [`marker`] with the start. It is removed when the period is over.
 const MARKER: &str = "restored";

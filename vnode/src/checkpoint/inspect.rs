@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use model::{Code, Error, Result, VgroupId};
+use store::check_manifest_is_current;
 use wal::Disk;
 
 use super::tables::Contents;
 use super::{CheckpointFile, DATA_DIR, Header, Writers};
-use crate::store::check_manifest_is_current;
 
 /// Where recovery starts.
 #[derive(Debug)]

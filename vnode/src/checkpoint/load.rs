@@ -5,16 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::{Code, DatabaseInfo, Error, Result, Version, VgroupId};
+use store::cold::{ColdTier, RemoteFile};
+use store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 use wal::{Disk, StdDisk};
 
 use super::format::FORMAT;
 use super::inspect::inspect_contents;
 use super::tables::Contents;
 use super::{CheckpointFile, Checkpoints, DATA_DIR, Header, Recovery, Snapshot, Writers};
-use crate::cold::{ColdTier, RemoteFile};
 use crate::options::VnodeOptions;
 use crate::state::{RowNumbers, VnodeState};
-use crate::store::{CompressionLevels, Manifest, Store, StoreOptions, VnodeMemory};
 
 /// The inputs for loading a vnode.
 #[derive(Debug)]

@@ -8,17 +8,17 @@ use model::backup::version_after_restore;
 use model::{Code, DatabaseInfo, DatabaseOptions, Epoch, Error, Result, StableInfo, Version, VgroupId};
 use parking_lot::RwLock;
 use raft::{RestoreSource, RestoredLog};
+use store::cold::RemoteFile;
+use store::{FileMeta, VnodeMemory, is_old};
 use wal::{Disk, Kind};
 
 use super::grace::Grace;
 use super::load::Loaded;
 use super::{CheckpointFile, Header, Loading, Snapshot, Writers};
-use crate::cold::RemoteFile;
 use crate::options::VnodeOptions;
 use crate::record::{OffsetRecord, OwnerRecord};
 use crate::replica::Schemas;
 use crate::state::{JUMP_ROWS, VnodeState};
-use crate::store::{FileMeta, VnodeMemory, is_old};
 
 /// The replay flushes whenever its rows approach this size.
 const MEMORY_BYTES: usize = 512 << 20;
@@ -87,7 +87,7 @@ pub fn restore(disk: &Arc<dyn Disk>, restore: &VnodeRestore) -> Result<RestoredV
     restore_with_stubs(disk, restore, &BTreeMap::new())
 }
 
-/// Like [`restore`], if [stubs have replaced](crate::store::replace_by_stub) the data files with these names.
+/// Like [`restore`], if [stubs have replaced](store::replace_by_stub) the data files with these names.
 ///
 /// # Errors
 /// As [`restore`].

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{SchemaVersion, TableSchema, TableUid, TopicId, Version, VgroupId};
+use store::Manifest;
 
 use crate::record::TopicDefinition;
 use crate::state::{
     ChangeIds, Dirty, ExpiredRows, Fences, GeneratedTimes, GroupKey, GroupState, KeepVersion, Packed, Passed,
     Producers, RowNumbers, SplitState, StableEntry, Tails, TypeGuards, VnodeState,
 };
-use crate::store::Manifest;
 
 /// Small and written with every checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{Code, Error, Result, Version};
 use parking_lot::Mutex;
+use store::FlushJob;
+use store::cold::{ObjectName, RemoteContent};
 use tokio::sync::MutexGuard;
 
 use super::grace::Grace;
 use super::held_mark::HeldMark;
 use super::{CheckpointFile, Header, Snapshot};
 use crate::blocking::blocking_and_release;
-use crate::cold::{ObjectName, RemoteContent};
-use crate::store::FlushJob;
 
 /// Writes checkpoints, one at a time.
 #[derive(Debug)]

@@ -6,8 +6,7 @@ use arrow_array::{Array as _, ArrayRef};
 use arrow_schema::DataType;
 use model::{Error, Precision, Result, TableSchema, invariant};
 use serde::Serialize;
-
-use crate::block::RowBlock;
+use store::RowBlock;
 
 /// The hash of a value's postcard encoding.
 pub(super) fn of_value(value: &impl Serialize) -> Result<u64> {

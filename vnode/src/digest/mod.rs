@@ -11,10 +11,10 @@ use std::sync::Arc;
 use model::{Error, Result, TableSchema, TableUid, Version};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
+use store::BlockScan;
+use store::cold::ColdTier;
 
-use crate::cold::ColdTier;
 use crate::state::{CheckView, VnodeState};
-use crate::store::BlockScan;
 
 /// The most tables that are read under one lock, and by one scan.
 const CHUNK_TABLES: usize = 4_096;

@@ -1,6 +1,7 @@
 //! Validates changes of topics, owners and offsets, and the seal.
 
 use model::{Code, Error, Result, TopicId, TypeCheck, Version};
+use store::Discard;
 use stored_types::Protobuf;
 use wal::Kind;
 
@@ -8,7 +9,6 @@ use super::{
     Checked, CommitRequest, Context, OwnerChange, OwnerWithStart, ROW_METADATA_BYTES_MAX, RowCommit,
     SnapshotCommit, TopicDdl,
 };
-use crate::discarded::Discard;
 use crate::record::{
     Fence, OffsetRecord, OwnerLost, OwnerRecord, SnapshotRecord, SnapshotStep, TopicDefinition, TopicRecord,
 };

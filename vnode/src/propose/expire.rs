@@ -1,12 +1,12 @@
 //! Decides the cut-off of an Expire record, which says nothing about single tables.
 
 use model::{DatabaseOptions, Result};
+use store::{bucket_of, bucket_range};
 use wal::Kind;
 
 use super::{Checked, Context};
 use crate::record::OffsetRecord;
 use crate::state::VnodeState;
-use crate::store::{bucket_of, bucket_range};
 
 /// A leader's decision to expire rows.
 #[derive(Clone, Copy, Debug)]

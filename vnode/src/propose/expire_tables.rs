@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use model::cold::ColdCollect as _;
 use model::{DatabaseOptions, Result, TableUid, Version};
 use query::source::TimeRange;
+use store::{CutOffs, covering};
 use wal::Kind;
 
 use super::expire::Expiration;
 use super::{Checked, Context};
-use crate::expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun, covering};
+use crate::expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};
 use crate::record::OffsetRecord;
 use crate::state::{OwnerLoss, VnodeState};
-use crate::store::CutOffs;
 
 /// About the most time ranges of deleted rows that a vnode stores, and the most items in one record.
 pub(crate) const RUNS_MAX: usize = 16_384;

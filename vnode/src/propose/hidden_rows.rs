@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use model::{Result, TableUid};
 use query::source::TimeRange;
+use store::{CutOffs, covering};
 use wal::Kind;
 
 use super::expire_tables::{Losses, runs_max};
 use super::{Checked, Context, TableDdl};
-use crate::expired::{ExpiredOwner, LostRanges, covering};
+use crate::expired::{ExpiredOwner, LostRanges};
 use crate::record::OffsetRecord;
 use crate::state::{TableKey, VnodeState};
-use crate::store::CutOffs;
 
 /// The time is rounded up to this, so that a series of drops needs few records. Each repeats all ranges of its owner.
 const STEP_NS: i64 = 60_000_000_000;

@@ -8,11 +8,11 @@ use std::collections::HashSet;
 
 use arrow_array::{Array, ArrayRef};
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid};
+use store::{BlockRun, RowBlock};
 use wal::{Kind, SchemaBlock};
 
 use super::rows::ticks;
 use super::{Checked, ResolvedWrite};
-use crate::block::{BlockRun, RowBlock};
 use crate::record::{DataRecord, Share, SharedBlock, WriteRecord};
 
 /// Builds one Data record.

@@ -7,9 +7,9 @@ use arrow_array::{Array, ArrayRef, StringArray};
 use model::{Code, ColumnDef, ColumnId, DataType, Error, Precision, Result, TableSchema};
 use proto::keys::RowKeys;
 use proto::write::{TableName, TableRun, check_precision};
+use store::conversion::{convert, fit, number_type};
 
 use super::Context;
-use crate::conversion::{convert, fit, number_type};
 use crate::state::ticks_of;
 
 /// Columns in the order of the schema.

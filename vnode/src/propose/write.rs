@@ -8,12 +8,12 @@ use model::{Code, ColumnId, Error, Result, TableSchema, TableUid};
 use parking_lot::RwLock;
 use proto::size::rows_bytes;
 use proto::write::{TableName, TableRun, WriteBlock};
+use store::{BlockRun, RowBlock};
 use wal::SchemaBlock;
 
 use super::overlay::PendingChild;
 use super::rows::{self, bad_request};
 use super::{Context, NewChildren, Overlay, SchemaBlocks, WriteRequest, no_stable, tags};
-use crate::block::{BlockRun, RowBlock};
 use crate::record::{NewTable, NewTableKind, WriteId, WriteRecord};
 use crate::state::VnodeState;
 

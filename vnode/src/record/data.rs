@@ -26,11 +26,11 @@ use model::invariant::Invariant as _;
 use model::varint::{self, zigzag};
 use model::{ColumnId, SchemaVersion, TableUid};
 use proto::frame;
+use store::{BlockRun, RowBlock};
 
 use super::bytes::Cursor;
 use super::meta::NewTable;
 use super::{RecordError, WriteId, small};
-use crate::block::{BlockRun, RowBlock};
 
 const FORMAT: u8 = 3;
 const FORMAT_UNNUMBERED: u8 = 2;

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use model::{ConsumerId, Epoch, TableUid, TopicId, TypeCheck, Version};
 use serde::{Deserialize, Serialize};
+use store::Discard;
 use stored_types::Protobuf;
 
 use super::fence::Fence;
 use super::owner::OwnerLost;
 use super::{ChangeAttempt, RecordError, SnapshotRecord, small};
-use crate::discarded::Discard;
 use crate::expired::ExpiredOwner;
 
 /// Body of an Offset record.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use model::{ColumnId, Result, TableUid, Value};
 use query::source::{ScanRequest, SelectedTable, TableChunks, TableListRequest, VnodeSource};
+use store::{FoundTables, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 
 use super::planner::ScanPlanner;
-use crate::store::{FoundTables, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 
 /// The most bytes of names and tags. They are not reserved in query memory.
 const LIST_BYTES_MAX: usize = 32 << 20;

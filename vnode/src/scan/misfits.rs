@@ -11,10 +11,10 @@ use futures::TryStreamExt as _;
 use model::{ColumnDef, ColumnId, DECIMAL_DIGITS_MAX, DataType, Error, Result, TableSchema, TypeCheck};
 use query::memory::QueryMemory;
 use query::source::{RowFilter, ScanColumn, ScanOrder, TimeRange};
+use store::conversion::{fit, fitting_integers, unparsed};
+use store::{IntegerLimits, Outliers, ScanPlan, Selection, StoreSnapshot};
 
 use crate::blocking::blocking;
-use crate::conversion::{fit, fitting_integers, unparsed};
-use crate::store::{IntegerLimits, Outliers, ScanPlan, Selection, StoreSnapshot};
 
 /// Columns in one scan. This bounds the depth of its filter.
 const SCAN_COLUMNS_MAX: usize = 32;

@@ -9,10 +9,10 @@ use query::source::{
     RelationSize, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter, TableListRequest,
     VnodeSource,
 };
+use store::{ScanPlan, Selection, StoreSnapshot};
 
 use super::frozen::FrozenScan;
 use super::planner::{ScanPlanner, StableSize};
-use crate::store::{ScanPlan, Selection, StoreSnapshot};
 
 /// The fewest rows that are worth a part of their own.
 const PART_ROWS_MIN: u64 = 500_000;

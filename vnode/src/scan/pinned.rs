@@ -6,9 +6,9 @@ use std::sync::OnceLock;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use model::Result;
 use query::source::{ScanRequest, TableChunks, TableListRequest, VnodeSource};
+use store::StoreSnapshot;
 
 use super::planner::ScanPlanner;
-use crate::store::StoreSnapshot;
 
 /// Reads the snapshot of its first scan in all later ones.
 pub(crate) struct PinnedVnode {

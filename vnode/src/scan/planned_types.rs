@@ -9,8 +9,7 @@ use arrow_schema::DataType as Arrow;
 use model::invariant::Invariant as _;
 use model::{ColumnId, DataType, Precision, Result, TableSchema, VARCHAR_BYTES_MAX};
 use query::source::{ScanColumn, ScanRequest};
-
-use crate::conversion::{are_related, number_type};
+use store::conversion::{are_related, number_type};
 
 /// `schema` with the types that `request` expects; `None` if it has those.
 pub(super) fn planned_schema(

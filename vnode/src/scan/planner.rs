@@ -13,6 +13,7 @@ use query::source::{
     ScanColumn, ScanOrder, ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableFilter,
     TableListRequest, TimeRange,
 };
+use store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 
 use super::planned_types::planned_schema;
 use super::table_filter::{Candidates, Directory, TABLES_PER_LOCK};
@@ -20,7 +21,6 @@ use crate::background::LastCacheLoader;
 use crate::propose::{DeletePlan, vgroup_split};
 use crate::replica::Replica;
 use crate::state::VnodeState;
-use crate::store::{LastRows, ScanPlan, Selection, StoreSnapshot, TableDirectory};
 
 /// What one vnode holds of a super table.
 #[derive(Clone, Copy, Debug)]
@@ -92,12 +92,10 @@ impl ScanPlanner {
         let (tables, snapshot) = (state.tables.child_count(stable) as u64, state.store.snapshot());
         drop(state);
         let files = snapshot.files_of(stable).iter();
-        let memtables = snapshot.memtables.iter().filter_map(|memtable| memtable.summary(stable));
-        let memtable_rows = memtables.map(|summary| summary.rows as u64).sum();
         StableSize {
             tables,
             file_rows: files.map(|file| file.meta.rows).sum(),
-            memtable_rows,
+            memtable_rows: snapshot.memtable_rows(stable),
             can_regroup: snapshot.can_regroup(stable),
         }
     }
@@ -268,9 +266,7 @@ impl ScanPlanner {
             (state.store.snapshot(), scan, state.cut_offs(&database.options, owner, None, Some(now_ns)))
         };
         if skips_damage {
-            let intact =
-                snapshot.files.iter().filter(|file| file.damage().is_none() && file.lost().is_none());
-            snapshot.files = Arc::new(intact.cloned().collect());
+            snapshot.skip_damaged_files();
         }
         let visible = scan.clone().hiding(cut_offs);
         let mut found = RowCount::of(&snapshot, scan, visible.time.first).await?;

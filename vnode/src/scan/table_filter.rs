@@ -12,11 +12,11 @@ use model::invariant::{self, Invariant as _};
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, Version};
 use parking_lot::RwLock;
 use query::source::{ScanColumn, SelectedTable, TableBatches, TableFilter, TableUids, TagCondition};
+use store::{FoundTables, TableDirectory, value_array};
 
-use crate::arrays::{evaluate_predicate, names, value_array};
+use crate::arrays::{evaluate_predicate, names};
 use crate::propose::no_stable;
 use crate::state::{Matching, VnodeState, Zone};
-use crate::store::{FoundTables, TableDirectory};
 
 /// Tables read per acquisition of the state lock.
 pub(super) const TABLES_PER_LOCK: usize = 4_096;

@@ -5,10 +5,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use model::{StableInfo, TableSchema, TableUid, Version};
+use store::StoreSnapshot;
 use tokio::time::Instant;
 
 use super::VnodeState;
-use crate::store::StoreSnapshot;
 
 /// The most views that wait for their digest. Each pins memtables and data files.
 const WAITING_MAX: usize = 4;

@@ -12,9 +12,9 @@ use arrow_schema::{DataType, TimeUnit};
 use hashbrown::HashMap;
 use model::invariant::Invariant as _;
 use model::{Precision, Result};
+use store::RowBlock;
 
 use super::VnodeState;
-use crate::block::RowBlock;
 
 /// Generated timestamps that begin further ahead of the clock came from a wrong clock. The tables do not continue from
 /// them, because their rows would have wrong times until the clock got there.

@@ -2,9 +2,9 @@
 
 use model::{ColumnId, DatabaseOptions, POLICY_TAG, TableUid};
 use query::source::ScanBounds;
+use store::CutOffs;
 
 use super::VnodeState;
-use crate::store::CutOffs;
 
 impl VnodeState {
     /// The effective KEEP of an owner's table. For a super table itself, the shortest that a new child can have.

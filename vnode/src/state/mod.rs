@@ -38,17 +38,16 @@ use model::{
 };
 use query::source::{SelectedTable, TagCondition};
 use serde::{Deserialize, Serialize};
+use store::{DeleteScope as Hidden, RowBlock, Store};
 use stored_types::Protobuf;
 use wal::Kind;
 
-use crate::block::RowBlock;
 use crate::flush_trigger::FlushTrigger;
 use crate::record::meta::all_tags;
 use crate::record::{
     ChangeHeader, DataRecord, DeleteRecord, DeleteScope, Fence, JumpRecord, MetaRecord, NewTable,
     NewTableKind, OffsetRecord, OrderHeader, OwnerRecord, RecordError, ReservedTime, TopicRecord,
 };
-use crate::store::{DeleteScope as Hidden, Store};
 
 pub(crate) use change_ids::{ChangeIds, ChangeOutcome, ChangeStatus, KnownChange};
 pub(crate) use checks::{CheckView, Checks};

@@ -7,10 +7,10 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use arrow_array::ArrayRef;
 use model::{Code, ColumnId, Error, Result, TableUid, TypeCheck};
+use store::RowBlock;
+use store::conversion::fit;
 
 use super::VnodeState;
-use crate::block::RowBlock;
-use crate::conversion::fit;
 
 /// The changes of super tables that this vnode's rows are known to survive, and that it has yet to apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

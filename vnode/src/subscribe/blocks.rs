@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::{ColumnId, Error, Result, TableUid, Version, invariant};
+use store::RowBlock;
 
 use super::compiled::Source;
 use super::evaluate::Evaluator;
 use super::{Block, BlockSchema, Tables, Values, rows};
-use crate::block::RowBlock;
 use crate::record::BlockHeader;
 
 impl Evaluator<'_> {

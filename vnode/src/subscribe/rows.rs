@@ -13,10 +13,10 @@ use arrow_select::take::take;
 use model::{ColumnId, Error, Result, TableUid, Value, Version, invariant};
 use query::source::ScanColumn;
 use query::topic::CompiledTopic;
+use store::conversion::convert;
+use store::{RowBlock, value_array};
 
-use crate::arrays::{names, value_array};
-use crate::block::RowBlock;
-use crate::conversion::convert;
+use crate::arrays::names;
 use crate::state::{TableAt, VnodeState};
 
 /// A table of a write as it was at the write's version.

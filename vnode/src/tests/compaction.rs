@@ -1,9 +1,9 @@
 //! Compaction and KEEP of a whole vnode: what the checkpoint says of files must be what lies there.
 
 use futures::FutureExt as _;
+use store::{CompactionProgress, CompactionScope};
 
 use super::*;
-use crate::store::{CompactionProgress, CompactionScope};
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -1,11 +1,11 @@
 //! Digests of replicas.
 
 use model::{Code, Version};
+use store::DeleteScope;
 use tokio::time::{Duration, Instant};
 
 use super::cluster::Cluster;
 use super::*;
-use crate::store::DeleteScope;
 
 async fn digest(vnode: &Vnode) -> Digest {
     vnode.digest(vnode.begin_check().await.unwrap()).await.unwrap()

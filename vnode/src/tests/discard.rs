@@ -1,10 +1,10 @@
 //! Giving up damaged data files.
 
 use model::Code;
+use store::bucket_in_name;
 
 use super::cluster::Cluster;
 use super::*;
-use crate::store::bucket_in_name;
 
 async fn write_file(vnode: &Arc<Vnode>, written: &[(&str, i64, i32)]) {
     vnode.write(rows(written, Some(1))).await.unwrap();

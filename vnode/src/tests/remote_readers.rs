@@ -1,9 +1,9 @@
 //! The readers of a vnode that are not queries, on remote files and while the cold store fails.
 
 use model::Code;
+use store::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
 
 use super::*;
-use crate::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
 
 const DAY_MS: i64 = 86_400_000;
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use model::{Code, DnodeId};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use store::{BucketKey, bucket_of};
 use wal_sim::{Op, SimFault};
 
 use super::cluster::{Cluster, NODES};
 use super::power_loss::{lose_power, reopen};
 use super::*;
 use crate::record::SchemaChange;
-use crate::store::{BucketKey, bucket_of};
 
 const SEEDS: u64 = 3;
 const ROUNDS: i64 = 4;

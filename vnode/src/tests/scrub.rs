@@ -105,12 +105,13 @@ async fn only_a_read_that_keeps_failing_with_eio_is_damage() {
 async fn a_failed_read_makes_its_file_a_suspect_once() {
     let dir = tempfile::tempdir().unwrap();
     let (vnode, disk, name) = simulated(dir.path(), "data/").await;
-    let file = vnode.replica.state.read().store.pin_file(name.strip_prefix("data/").unwrap()).unwrap();
+    let snapshot = vnode.replica.state.read().store.snapshot();
+    let limits = store::IntegerLimits { column: model::ColumnId(2), data_type: Arrow::Int32, range: 0..=1 };
     fail(&disk, Op::Read, EIO, 1);
-    assert_eq!(file.open().unwrap_err().code(), model::Code::Io);
+    assert_eq!(snapshot.outliers(METER, &[limits]).unwrap_err().code(), model::Code::Io);
     assert_eq!(vnode.take_suspects(), [name]);
     assert!(vnode.take_suspects().is_empty() && vnode.damage().is_none());
-    drop(file);
+    drop(snapshot);
     crash(vnode).await;
 }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use model::{Code, DnodeId};
+use store::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
+use store::{DiskSize, FileMeta, bucket_in_name, data_file_name};
 use wal::Disk;
 
 use super::cluster::eventually;
 use super::table_keep::set_keep;
 use super::*;
-use crate::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
-use crate::held_space::{DiskSize, HeldSpace};
-use crate::store::{FileMeta, bucket_in_name, data_file_name};
+use crate::held_space::HeldSpace;
 
 pub(super) const DAY_MS: i64 = 86_400_000;
 /// With a DURATION of 10 days, its bucket is past the SS_KEEPLOCAL of a [`Site`].

@@ -6,13 +6,13 @@ use model::Code;
 use query::engine::{Engine, EngineSettings};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use store::cold::StoreFault;
 use wal_sim::{Op, SimDisk, SimFault};
 
 use super::aggregates::answer;
 use super::table_keep::set_keep;
 use super::tiering::{DAY_MS, Site};
 use super::*;
-use crate::cold::StoreFault;
 
 const SEEDS: u64 = 3;
 const STEPS: usize = 50;
@@ -213,7 +213,11 @@ async fn a_crash_at_each_step_of_a_move_loses_no_row_and_leaves_no_file_behind()
             } else {
                 let name = vnode.data_files().remove(0).name;
                 let file = vnode.replica.state.read().store.pin_file(&name).unwrap();
-                let moving = if file.is_remote() { file.download() } else { file.upload() };
+                let moving = if file.is_remote() {
+                    file.download()
+                } else {
+                    file.upload_paced(|_| std::time::Duration::ZERO)
+                };
                 std::mem::forget(moving.await.unwrap());
                 drop(file);
                 world.lose_power(vnode).await

@@ -2,14 +2,14 @@
 
 use futures::future::BoxFuture;
 use model::{Result, TableUid};
+use store::{BucketKey, Discard, DiscardedFile, FileMeta, VerifiedFile};
 use wal::disk::UncachedDisk;
 
 use super::Vnode;
 use crate::blocking::blocking;
-use crate::discarded::{Discard, DiscardedFile, InspectedFile, LostRows};
+use crate::discarded::{InspectedFile, LostRows};
 use crate::propose;
 use crate::state::VnodeState;
-use crate::store::{BucketKey, FileMeta, VerifiedFile};
 
 impl Vnode {
     /// Reads this replica's files of one bucket past the page cache, records their damage, and says what the damaged

@@ -38,6 +38,7 @@ use query::source::{
     ScanRequest, Summary, SummedScan, TableBatches, TableChunks, TableListRequest, TimeRange, VnodeSource,
 };
 use raft::{Group, GroupOptions};
+use store::{CompactionProgress, CompactionScope, FileMeta};
 use tokio::sync::watch;
 use wal::{Disk, Watermark};
 
@@ -58,7 +59,6 @@ use crate::scan::ScanPlanner;
 use crate::served_rows::ServedRows;
 use crate::state::{GroupState, KeepVersion, Subject, VnodeState, WriteStatus};
 use crate::status::{GroupOffsets, SnapshotOffsets, VnodeCounts, VnodePositions};
-use crate::store::{CompactionProgress, CompactionScope, FileMeta};
 use crate::subscribe::{
     Behind, ReadTracker, Since, SubscribeRequest, Subscription, TopicCache, UnreadSearch, find_since,
 };

@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, TableUid, Version};
 use serde::{Deserialize, Serialize};
+use store::{BucketKey, CompactionJob, CompactionProgress, FileMeta, io_error};
 
 use super::Vnode;
 use crate::blocking::{blocking, blocking_and_release, uncancellable};
-use crate::store::{BucketKey, CompactionJob, CompactionProgress, FileMeta, io_error};
 
 /// How long a replica may take to reach the version of the other one.
 const APPLY_MAX: Duration = Duration::from_secs(10);

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, Error, Result, Version};
+use store::{DamagedFile, io_error};
 use wal::disk::{Throttle, UncachedDisk};
 use wal::{Fault, WalError};
 
 use super::Vnode;
 use crate::blocking::blocking;
 use crate::checkpoint::{DATA_DIR, FILE};
-use crate::store::{DamagedFile, io_error};
 
 const LOG_DIR: &str = "wal";
 /// How long I/O errors must last to be damage of a data file, which is never read again afterwards.

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready, try_join_all};
 use model::{Code, Result};
+use store::cold::not_configured;
+use store::{DamagedFile, FileMeta};
 
 use super::Vnode;
-use crate::cold::not_configured;
 use crate::status::{Direction, Migrated};
-use crate::store::{DamagedFile, FileMeta};
 
 /// Objects whose lengths are requested together.
 const CHECKS_AT_ONCE: usize = 8;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Code, ColumnId, Error, ErrorReason, Result, TableSchema, TypeCheck};
+use store::StoreSnapshot;
 
 use super::Vnode;
 use crate::propose::{TableChange, TableDdl};
 use crate::scan::{misfits, unparsed_text};
 use crate::state::{TypeWatch, VnodeState};
-use crate::store::StoreSnapshot;
 
 /// How long the rows are searched. Less than the mnode waits for a vnode, because it would repeat a longer search forever.
 const SEARCH_MAX: Duration = Duration::from_secs(20);

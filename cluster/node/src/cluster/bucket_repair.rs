@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use model::cold::ColdSort as _;
 use model::{Code, DnodeId, Error, Result};
+use store::BucketKey;
 use vnode::Vnode;
-use vnode::store::BucketKey;
 
 use super::connection::Lane;
 use super::host::Host;

@@ -13,7 +13,7 @@ use model::backup::File;
 use model::{ClusterLevel, Code, Error, Result};
 use ring::digest;
 use routing::{FileRange, Snapshot, SnapshotContents};
-use vnode::store::FileMeta;
+use store::FileMeta;
 use wal::disk::{Access, DiskFile};
 use wal::{ClosedSegment, Disk, WalError};
 

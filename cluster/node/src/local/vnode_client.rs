@@ -13,8 +13,8 @@ use routing::{
     GroupPosition, GroupProgress, Location, Maintenance, PendingWrite, ReplicaDigest, RowReader, TableLookup,
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
+use store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{
     DropLosses, NumberedReader, Read, RowBatch, RowPosition, RowRequest, RowSearch, Since, SubscribeRequest,
     Subscription,

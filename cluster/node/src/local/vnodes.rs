@@ -8,8 +8,8 @@ use model::{Clock, Code, DatabaseInfo, DnodeId, Error, Result, VgroupId};
 use parking_lot::{Mutex, RwLock};
 use raft::{Network, Replication};
 use routing::{VnodeClient, VnodeRouter};
+use store::cold::ColdTier;
 use tokio::sync::OwnedMutexGuard;
-use vnode::cold::ColdTier;
 use vnode::{DiskSize, HeldSpace, MeasureDisk, OptionsSource, Vnode, VnodeMemory, VnodeOptions};
 use wal::Disk;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use raft::{MakeRoom as _, Network};
+use store::cold::ColdTier;
 use tokio::time::{Instant, sleep};
-use vnode::cold::ColdTier;
 use vnode::{HeldSpace, Vnode, VnodeMemory, WriteRequest};
 
 use super::disk_reserve::{AMPLE_BYTES, DiskReserve, Room};

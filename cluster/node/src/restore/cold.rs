@@ -14,8 +14,8 @@ use model::cold::ColdCollect as _;
 use model::invariant::Invariant as _;
 use model::{Clock as _, Code, Error, Result, VgroupId};
 use routing::SystemClock;
-use vnode::cold::{ColdTier, ObjectName, TierOptions};
-use vnode::store::{FileMeta, replace_by_stub};
+use store::cold::{ColdTier, ObjectName, TierOptions};
+use store::{FileMeta, replace_by_stub};
 
 use super::finish::{Stubs, Unfinished, finish, store_id_of};
 use super::plan::{DATA_DIR, PlannedFile, RestorePlan};

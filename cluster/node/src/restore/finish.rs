@@ -10,8 +10,8 @@ use model::backup::{MNODE_GROUP, directory_of};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, VgroupId, is_far_ahead};
 use raft::RestoreSource;
 use routing::{DATA_FORMAT, SystemClock, keep_minutes};
+use store::cold::{ObjectName, RemoteFile};
 use vnode::VnodeRestore;
-use vnode::cold::{ObjectName, RemoteFile};
 use wal::{Disk, StdDisk};
 
 use super::clocks::time_text;

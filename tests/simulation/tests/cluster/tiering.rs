@@ -14,8 +14,8 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use routing::layout::vgroup_for;
 use routing::{FileRange, Maintenance, MetadataChange, ScrubStatus, VnodeClient};
+use store::cold::{MemoryStore, ObjectName, StoreFault};
 use tokio::time::sleep;
-use vnode::cold::{MemoryStore, ObjectName, StoreFault};
 use vnode::{Direction, Vnode, WriteRequest};
 
 use crate::client::Client;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use stored_types::frozen;
 use stored_types::v1::{Checkpoint, StableInfo, TableInfo, Value};
 
-use crate::{checkpoint, record, state, store};
+use crate::{checkpoint, record, state};
 
 frozen!(struct Header => checkpoint::Header {
     vgroup: u32,

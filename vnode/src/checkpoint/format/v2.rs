@@ -6,38 +6,9 @@ use model::cold::ColdCollect as _;
 use stored_types::pb::vnode as pb;
 use stored_types::{FromStored, ToStored, enumeration, message, oneof};
 
-use crate::{checkpoint, cold, expired, record, retention, state, store};
+use crate::{checkpoint, expired, record, retention, state};
 
 message!(checkpoint::Header = pb::Header { vgroup, raft, manifest, received_ns, next_table });
-message!(store::Manifest = pb::Manifest { files, tombstones, dropped, next_generation });
-message!(
-    store::FileMeta = pb::FileMeta {
-        name,
-        owner,
-        bucket,
-        generation,
-        rows,
-        tables,
-        first_table,
-        last_table,
-        first_version,
-        last_version,
-        first_tick,
-        last_tick_inclusive,
-        partial,
-        bytes,
-        checksum,
-        footer_bytes,
-        footer_checksum,
-        remote,
-    }
-);
-message!(cold::RemoteFile = pb::RemoteFile { object, stub_bytes });
-oneof!(store::DeleteScope = pb::DeleteScope in delete_scope { All {}, Tables(value) });
-message!(
-    store::Tombstone =
-        pb::Tombstone { owner, version, scope, first_tick, last_tick_inclusive, forces_compaction }
-);
 message!(state::KeepVersion = pb::KeepVersion { from, set_ns });
 message!(state::SplitState = pb::SplitState { origin, seal });
 message!(state::Seal = pb::Seal { at, topics, groups, has_keep_version, rows_released });
@@ -91,19 +62,6 @@ message!(
 );
 oneof!(record::TopicKind = pb::TopicKind in topic_kind { Query {}, Stable { stable }, Database {} });
 enumeration!(record::TopicMeta = pb::TopicMeta { Without, With, Only });
-
-impl ToStored<String> for cold::ObjectName {
-    fn to_stored(&self) -> String {
-        self.to_string()
-    }
-}
-
-impl FromStored<String> for cold::ObjectName {
-    fn from_stored(stored: String) -> model::Result<Self> {
-        let invalid = || model::Error::with(model::Code::Damaged, format!("invalid object name {stored}"));
-        Self::parse(&stored).ok_or_else(invalid)
-    }
-}
 
 impl ToStored<Vec<u8>> for record::SnapshotCursor {
     fn to_stored(&self) -> Vec<u8> {

@@ -17,11 +17,11 @@ use model::invariant::Invariant as _;
 use model::{ColumnId, Result, SchemaVersion, TableUid, Value, Version};
 use parking_lot::Mutex;
 use query::source::TagCondition;
+use store::{KeyedTag, ZonePolicies, value_array};
 
 use super::digests::{DigestOf, DigestScope, Digests};
 use super::raw_tags::{RawTags, TagPlace};
-use crate::arrays::{evaluate_predicate, value_array};
-use crate::store::{KeyedTag, ZonePolicies};
+use crate::arrays::evaluate_predicate;
 
 /// The most tables in a zone. A larger zone takes longer to index again after a change, and smaller ones mean more zones to
 /// search.

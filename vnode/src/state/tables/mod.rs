@@ -21,10 +21,10 @@ use model::{
     ColumnId, Error, SchemaVersion, TableInfo, TableKind, TableSchema, TableUid, Value, Version, invariant,
 };
 use query::source::TagCondition;
+use store::ZonePolicies;
 
 use self::children::Children;
 use self::raw_tags::{Head, RawTags, TagPlace};
-use crate::store::ZonePolicies;
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
 pub(crate) use self::digests::{DigestOf, DigestScope};

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use model::{ColumnId, Error, Result, SchemaVersion, TableUid, invariant};
 use proto::size::rows_bytes;
 use query::source::ScanColumn;
+use store::{BlockRun, RowBlock};
 
 use super::search::Span;
 use super::{NumberedBlock, RowRequest};
-use crate::block::{BlockRun, RowBlock};
 use crate::record::{BlockHeader, DataHeader, TopicMeta};
 use crate::subscribe::blocks::RunSelection;
 use crate::subscribe::compiled::{QueryTopic, Source};

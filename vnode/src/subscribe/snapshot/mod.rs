@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Result, Version};
+use store::StoreSnapshot;
 use tokio::sync::mpsc;
 
 use self::producer::Produced;
@@ -25,7 +26,6 @@ use super::{Batch, Read, SubscribeRequest};
 use crate::propose::control;
 use crate::record::{SnapshotCursor, SnapshotRecord, SnapshotStep};
 use crate::replica::Replica;
-use crate::store::StoreSnapshot;
 
 pub(super) use hold::Hold;
 pub(super) use view::Shared;

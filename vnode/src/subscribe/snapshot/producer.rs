@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Result;
+use store::StoreSnapshot;
+use store::cold::ColdTier;
 use tokio::sync::mpsc;
 
 use super::events::Events;
 use super::rows::Rows;
 use super::view::View;
 use crate::blocking::blocking;
-use crate::cold::ColdTier;
 use crate::record::SnapshotCursor;
-use crate::store::StoreSnapshot;
 use crate::subscribe::{Batch, RecordRun};
 
 /// A running scan pins memtables and files, and throttles compaction. It ends if its reader pauses this long.

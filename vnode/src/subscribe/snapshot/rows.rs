@@ -10,15 +10,14 @@ use model::invariant::Invariant as _;
 use model::{ColumnDef, Precision, Result, TableSchema, TableUid};
 use proto::keys::RowKeys;
 use query::source::{ScanColumn, TimeRange};
+use store::cold::ColdTier;
+use store::conversion::convert_or_null;
+use store::{BlockRun, BlockScan, RowBlock, StoreSnapshot};
 
 use super::view::{MESSAGE_BYTES_MAX, View, after};
-use crate::block::{BlockRun, RowBlock};
-use crate::cold::ColdTier;
-use crate::conversion::convert_or_null;
 use crate::propose::ticks;
 use crate::record::{RowPosition, SnapshotCursor, TopicMeta};
 use crate::state::VnodeState;
-use crate::store::{BlockScan, StoreSnapshot};
 use crate::subscribe::batch_builder::BatchBuilder;
 use crate::subscribe::blocks::RunSelection;
 use crate::subscribe::compiled::Source;

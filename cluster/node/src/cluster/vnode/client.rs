@@ -16,9 +16,9 @@ use routing::{
     TopicReader, TopicSource, VnodeClient, VnodeStatus,
 };
 use serde::de::DeserializeOwned;
+use store::{BucketKey, CompactionProgress, FileMeta};
 use stored_types::Protobuf;
 use vnode::changes::{ChangeBatch, ChangesRequest};
-use vnode::store::{BucketKey, CompactionProgress, FileMeta};
 use vnode::subscribe::{DropLosses, RowPosition, RowSearch, Since, SubscribeRequest};
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, TableDdl,

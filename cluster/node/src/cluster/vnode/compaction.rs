@@ -8,7 +8,7 @@ use model::{Code, DnodeId, Error, Result, Version, VgroupId};
 use query::source::TimeRange;
 use routing::VnodeClient as _;
 use serde::{Deserialize, Serialize};
-use vnode::store::{CompactionProgress, CompactionSize};
+use store::{CompactionProgress, CompactionSize};
 
 use super::failover::Messages;
 use super::request::{Open, open_stream};

@@ -3,8 +3,8 @@
 use format_testing::frozen::Types;
 use model::{Result, TableInfo, Version, VgroupId};
 use routing::{GroupProgress, TopicSource, VnodeStatus};
+use store::FileMeta;
 use vnode::changes::ChangeBatch;
-use vnode::store::FileMeta;
 use vnode::subscribe::{RowPosition, Since};
 use vnode::{DeleteOutcome, Digest, GroupOffsets, RowOffset, WriteOutcome};
 

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use model::Result;
 use routing::VnodeStatus;
-use vnode::cold::{ObjectName, RemoteFile};
-use vnode::store::FileMeta;
+use store::FileMeta;
+use store::cold::{ObjectName, RemoteFile};
 
 use crate::cluster::wire::{decode_with_trailer, encode, malformed};
 

@@ -71,7 +71,7 @@ pub(super) enum Call {
     FindRow(RowSearch),
     UnreadHolds,
     /// For any dnode. The reply is `None` if it has no replica.
-    InspectBucket(vnode::store::BucketKey),
+    InspectBucket(store::BucketKey),
     Discard(vnode::Discard),
     Retention(vnode::RetentionRequest),
     /// For any replica, once it has applied the versions before `log_end`.

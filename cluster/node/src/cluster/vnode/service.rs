@@ -10,9 +10,9 @@ use model::tag_digest::DigestRequest;
 use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
+use store::BucketKey;
 use stored_types::Protobuf;
 use vnode::InspectedFile;
-use vnode::store::BucketKey;
 
 use super::digest_messages::{DigestCall, DigestReply};
 use super::failover::Messages;

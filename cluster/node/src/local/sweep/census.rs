@@ -8,7 +8,7 @@ use std::sync::Arc;
 use model::{Clock as _, Result};
 use routing::SystemClock;
 use serde::{Deserialize, Serialize};
-use vnode::cold::ObjectName;
+use store::cold::ObjectName;
 use wal::Disk;
 
 use crate::local::data_dir::CACHE_DIR;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use model::cold::ColdSort as _;
-use vnode::cold::{ListedObject, ObjectName};
+use store::cold::{ListedObject, ObjectName};
 
 use crate::local::checked_text;
 use crate::local::tier::marker::{PARTIAL_SEPARATOR, marker_key};

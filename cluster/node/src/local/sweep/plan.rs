@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mnode::SweepToken;
 use model::cold::ColdCollect as _;
 use model::{Code, DnodeId, Error, Result};
-use vnode::cold::ObjectName;
+use store::cold::ObjectName;
 
 use super::census::Census;
 use super::format::{Listing, UnusedSince};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use store::cold::ColdTier;
 use tokio::time::{Instant, sleep};
-use vnode::cold::ColdTier;
 
 use crate::local::vnodes::Vnodes;
 

@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, join_all, try_join_all};
 use mnode::SweepToken;
 use model::{Clock as _, Code, DnodeId, Error, Result};
 use routing::SystemClock;
-use vnode::cold::ObjectName;
+use store::cold::ObjectName;
 
 use super::census::{Census, Scope};
 use super::format::{self, Listing, UnusedSince, stop_key, token_key, unused_key};

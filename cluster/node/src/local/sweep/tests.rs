@@ -7,7 +7,7 @@ use mnode::SweepToken;
 use model::DnodeId;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use vnode::cold::{ColdStore, ListedObject, MemoryStore, ObjectName};
+use store::cold::{ColdStore, ListedObject, MemoryStore, ObjectName};
 use wal::{Disk, StdDisk};
 
 use super::*;

@@ -13,7 +13,7 @@ use model::{Code, Error, Result};
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutPayload};
 use s3::{Objects, S3Options, SettingsError};
-use vnode::cold::{ColdStore, ListedObject};
+use store::cold::{ColdStore, ListedObject};
 
 use super::runtime::{StoreRuntime, lost};
 

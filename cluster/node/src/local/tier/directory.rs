@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
+use store::cold::{ColdStore, ListedObject};
 use tokio::sync::Semaphore;
-use vnode::cold::{ColdStore, ListedObject};
 use wal::{Disk as _, StdDisk};
 
 use super::marker::{PARTIAL_SEPARATOR, is_marker};

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use model::{Code, Error, Result};
-use vnode::cold::{ColdStore, ListedObject, ObjectName};
+use store::cold::{ColdStore, ListedObject, ObjectName};
 
 const MARKER: &str = "marker";
 const MARKER_TEXT: &[u8] = b"Tidemark keeps data files here. Do not delete or change any of these objects.\n";

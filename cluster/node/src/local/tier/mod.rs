@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use model::{Code, Error, Result};
 use s3::{Location, S3Options, SettingsError};
+use store::cold::{ColdStore, ColdTier, TierOptions};
 use vnode::MeasureDisk;
-use vnode::cold::{ColdStore, ColdTier, TierOptions};
 use wal::Disk;
 
 use self::bucket::BucketStore;
@@ -97,7 +97,7 @@ impl StoreAddress {
 /// What a node needs to move files. Pass it to [`DataDir::with_tiering`](super::data_dir::DataDir::with_tiering).
 #[derive(Clone, Debug)]
 pub struct Tiering {
-    /// Simulations give all their nodes the same [`vnode::cold::MemoryStore`].
+    /// Simulations give all their nodes the same [`store::cold::MemoryStore`].
     pub store: Arc<dyn ColdStore>,
     /// The store's name in messages.
     pub url: String,

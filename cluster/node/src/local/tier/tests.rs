@@ -2,9 +2,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use store::cold::{ListedObject, ObjectName};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
-use vnode::cold::{ListedObject, ObjectName};
 
 use super::marker::{MarkerSource, marker_key};
 use super::*;
