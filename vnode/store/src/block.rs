@@ -32,6 +32,7 @@ pub struct BlockRun {
 impl RowBlock {
     /// Number of rows.
     #[must_use]
+    #[inline]
     pub fn rows(&self) -> usize {
         self.columns.first().map_or(0, |(_, column)| column.len())
     }

@@ -39,6 +39,7 @@ struct ZoneCutOffs {
 }
 
 impl ZoneCutOffs {
+    #[inline]
     fn of(&self, table: TableUid) -> Option<i64> {
         let ZonePolicies { tables, keys, .. } = &*self.index;
         // Tables that were created together have consecutive uids.
@@ -88,19 +89,23 @@ impl CutOffs {
     }
 
     /// The first tick that `table` keeps.
+    #[inline]
     pub fn of(&self, table: TableUid) -> i64 {
         self.own(table).unwrap_or_else(|| self.inherited(table))
     }
 
     /// The cut-off of a child whose own KEEP gives it another one.
+    #[inline]
     pub fn own(&self, table: TableUid) -> Option<i64> {
         self.own.get(&table).copied()
     }
 
+    #[inline]
     fn inherited(&self, table: TableUid) -> i64 {
         self.zone_from(table).and_then(|zone| zone.of(table)).unwrap_or(self.common)
     }
 
+    #[inline]
     fn zone_from(&self, table: TableUid) -> Option<&ZoneCutOffs> {
         self.zones.get(self.zones.partition_point(|zone| zone.last_table < table))
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use model::{Code, Result, TableUid, Version};
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
@@ -63,11 +64,14 @@ pub struct PinnedBucket(Vec<Arc<DataFile>>);
 
 impl PinnedBucket {
     /// Reads the objects of its remote files, so that [`verify`](Self::verify) knows which are lost.
-    pub async fn check_objects(&self) -> Result<()> {
-        for file in &self.0 {
-            file.scrub_object(true).await?;
-        }
-        Ok(())
+    #[inline(never)]
+    pub fn check_objects(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            for file in &self.0 {
+                file.scrub_object(true).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Reads every file through `disk`, whatever is known of it: the operator may have put it back. Blocks.

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use metrics::Counter;
 use model::{Error, Result};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -88,23 +89,35 @@ impl CompactionScheduler {
 
     /// Waits for a permit for a job with `files` inputs. Returns `None` only if a semaphore is closed, which never
     /// happens.
-    pub async fn acquire(&self, files: usize) -> Option<CompactionPermit> {
-        let has_backlog = files >= BACKLOG_FILES;
-        let normal_slots = match has_backlog {
-            true => None,
-            false => Some(Arc::clone(&self.normal_slots).acquire_owned().await.ok()?),
-        };
-        let core = Arc::clone(&self.cores).acquire_owned().await.ok()?;
-        let (foreground, throttled_ms) = (Arc::clone(&self.foreground), self.throttled_ms.clone());
-        let seen = foreground.started();
-        Some(CompactionPermit { _permits: (core, normal_slots), has_backlog, foreground, seen, throttled_ms })
+    #[inline(never)]
+    pub fn acquire(&self, files: usize) -> BoxFuture<'_, Option<CompactionPermit>> {
+        Box::pin(async move {
+            let has_backlog = files >= BACKLOG_FILES;
+            let normal_slots = match has_backlog {
+                true => None,
+                false => Some(Arc::clone(&self.normal_slots).acquire_owned().await.ok()?),
+            };
+            let core = Arc::clone(&self.cores).acquire_owned().await.ok()?;
+            let (foreground, throttled_ms) = (Arc::clone(&self.foreground), self.throttled_ms.clone());
+            let seen = foreground.started();
+            Some(CompactionPermit {
+                _permits: (core, normal_slots),
+                has_backlog,
+                foreground,
+                seen,
+                throttled_ms,
+            })
+        })
     }
 
     /// Waits for a permit to upload or download one file.
-    pub async fn acquire_move(&self) -> Result<MovePermit> {
-        let permit = Arc::clone(&self.moves).acquire_owned().await.map_err(Error::internal)?;
-        let (foreground, seen) = (Arc::clone(&self.foreground), self.foreground.started());
-        Ok(MovePermit { _permit: permit, bytes_per_s: self.upload_bytes_per_s, foreground, seen })
+    #[inline(never)]
+    pub fn acquire_move(&self) -> BoxFuture<'_, Result<MovePermit>> {
+        Box::pin(async move {
+            let permit = Arc::clone(&self.moves).acquire_owned().await.map_err(Error::internal)?;
+            let (foreground, seen) = (Arc::clone(&self.foreground), self.foreground.started());
+            Ok(MovePermit { _permit: permit, bytes_per_s: self.upload_bytes_per_s, foreground, seen })
+        })
     }
 }
 

@@ -3,11 +3,13 @@
 use query::source::TimeRange;
 
 /// The bucket that contains a timestamp.
+#[inline]
 pub fn bucket_of(ticks: i64, duration_ticks: i64) -> i64 {
     ticks.div_euclid(duration_ticks.max(1))
 }
 
 /// The time range of a bucket.
+#[inline]
 pub fn bucket_range(bucket: i64, duration_ticks: i64) -> TimeRange {
     let duration = i128::from(duration_ticks.max(1));
     let first = i128::from(bucket) * duration;

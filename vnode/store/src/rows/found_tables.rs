@@ -106,11 +106,13 @@ impl FoundTables {
     }
 
     /// Whether any tag is collected.
+    #[inline]
     pub fn has_tags(&self) -> bool {
         !self.tags.is_empty()
     }
 
     /// Adds a table whose rows must not be returned. Its name is empty and its tags are NULL.
+    #[inline]
     pub fn push_hidden(&mut self) {
         self.name_ends.push(self.names.len());
         self.tags.iter_mut().for_each(|tag| tag.keys.push(NULL_KEY));
@@ -254,14 +256,17 @@ impl FoundTag {
         value.invariant("a key has an encoded value")
     }
 
+    #[inline]
     fn width(&self, key: i32) -> usize {
         index(key).and_then(|at| self.distinct.get(at)).map_or(size_of::<i64>(), |value| value.width)
     }
 
+    #[inline]
     fn encoding(&self, key: usize) -> Option<&[u8]> {
         self.encoded.get(self.distinct.get(key)?.encoded.clone())
     }
 
+    #[inline]
     fn key_of(&mut self, encoded: &[u8]) -> Result<i32> {
         let hash = self.hasher.hash_one(encoded);
         let is_equal = |(_, key): &(u64, i32)| index(*key).and_then(|at| self.encoding(at)) == Some(encoded);
