@@ -159,7 +159,7 @@ impl RuleState {
                 error.into(),
                 chain.owner.as_str().into(),
                 (chain.created_ms != 0).then_some(Cell::TimeMs(chain.created_ms)).into(),
-                self.level_of(chain).number().into(),
+                chain.level().number().into(),
             ]);
         }
         table.relation(RULES)

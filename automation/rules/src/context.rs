@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::rules::{Call, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
-use model::{ClusterLevel, Result};
+use model::Result;
+use model::rules::{Call, ChainLevel, MAIN, Message, NodeId, Queue, Queued, Reply, Request, Route, Uuid};
 
 use crate::journal::Attempt;
 use crate::output::Output;
@@ -64,7 +64,7 @@ pub struct NodeInfo {
     /// The chain's name.
     pub chain_name: String,
     /// The chain's [level](model::rules::Chain::level).
-    pub level: ClusterLevel,
+    pub level: ChainLevel,
     /// Its `queueName`, also from an old configuration.
     pub queue_name: Option<String>,
 }

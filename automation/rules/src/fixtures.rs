@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use model::Result;
-use model::rules::{Call, Import, MAIN, Message, Queue, QueueSettings, RuleCatalog, Uuid};
+use model::rules::{Call, ChainLevel, Import, MAIN, Message, Queue, QueueSettings, RuleCatalog, Uuid};
 use serde_json::{Value, json};
 
 use crate::{Context, Node, NodeType, NodeTypes, Output, ScriptSettings, Setup};
@@ -72,7 +72,7 @@ pub(crate) fn import_of(catalog: &RuleCatalog) -> Import<'_> {
         overwrites: true,
         stubs_unsupported: false,
         links: &NO_LINKS,
-        level: model::ClusterLevel::NEWEST,
+        level: ChainLevel::Current,
         now_ns: 0,
         seed,
     }

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use model::fields::Fields;
-use model::rules::{Call, EntityType, Message, NodeId, Originator, POST_TELEMETRY, Reply, Request, Uuid};
-use model::{ClusterLevel, Code, Result};
+use model::rules::{
+    Call, ChainLevel, EntityType, Message, NodeId, Originator, POST_TELEMETRY, Reply, Request, Uuid,
+};
+use model::{Code, Result};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -117,7 +119,7 @@ impl TestNode {
             id: NodeId { chain: Uuid([1; 16]), node: 1 },
             name: "node".to_owned(),
             chain_name: "chain".to_owned(),
-            level: ClusterLevel::NEWEST,
+            level: ChainLevel::Current,
             queue_name: config.text("queueName")?,
         };
         let node = NodeTypes::new(scripts).build(kind, &info, &mut config, version)?;

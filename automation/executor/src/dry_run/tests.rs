@@ -1,4 +1,4 @@
-use model::rules::{ChainCompiler as _, EntityType, Import, Message, POST_TELEMETRY, Route};
+use model::rules::{ChainCompiler as _, ChainLevel, EntityType, Import, Message, POST_TELEMETRY, Route};
 use serde_json::{Value, json};
 
 use super::*;
@@ -40,7 +40,7 @@ async fn run_file(file: &Value, readings: &[(&str, i64, &str)]) -> Report {
         overwrites: false,
         stubs_unsupported: false,
         links: &std::collections::BTreeMap::new(),
-        level: model::ClusterLevel::NEWEST,
+        level: ChainLevel::Current,
         now_ns: 0,
         seed: 0,
     };

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use http::Method;
+use model::Result;
 use model::fields::Fields;
-use model::rules::{Message, Metadata};
-use model::{Feature, Result};
+use model::rules::{ChainLevel, Message, Metadata};
 use rules::{Context, Node, Output, Setup, Template};
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -42,7 +42,7 @@ pub(super) fn build(setup: &mut Setup<'_>, settings: &Arc<Settings>) -> Result<B
     let fields = &mut *setup.config;
     let mut config = ClientConfig::parse(fields, URL_KEY, Credentials::parse_for_node)?;
     read_proxy(fields, &mut config)?;
-    config.keeps_header_case = setup.info.level.has(Feature::ChainLevels);
+    config.keeps_header_case = setup.info.level == ChainLevel::Current;
     // Earlier versions have these.
     fields.ignore(&[
         "useSimpleClientHttpFactory",

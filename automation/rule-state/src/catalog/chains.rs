@@ -10,8 +10,8 @@ use engine::service::random_bytes;
 use futures::future::BoxFuture;
 use mnode::{CHAINS_BYTES_MAX, RootChain, RuleChange};
 use model::fields::Fields;
-use model::rules::{Chain, ChainCompiler, Import, MAIN, RuleCatalog, Uuid};
-use model::{Clock as _, ClusterLevel, Code, Error, Result};
+use model::rules::{Chain, ChainCompiler, ChainLevel, Import, MAIN, RuleCatalog, Uuid};
+use model::{Clock as _, Code, Error, Result};
 use query::ast::IntegrationSetting;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
@@ -91,8 +91,7 @@ impl RuleState {
         options: ImportOptions,
     ) -> BoxFuture<'a, Result<Vec<ImportedChain>>> {
         Box::pin(async move {
-            let level = self.engine.metadata().level();
-            self.import_into(session, self.own_catalog(session), file, options, level).await
+            self.import_into(session, self.own_catalog(session), file, options, ChainLevel::Current).await
         })
     }
 
@@ -103,7 +102,7 @@ impl RuleState {
         catalog: RuleCatalog,
         file: String,
         options: ImportOptions,
-        level: ClusterLevel,
+        level: ChainLevel,
     ) -> Result<Vec<ImportedChain>> {
         session.check_open()?;
         self.engine.require_create_integration(session)?;
@@ -190,14 +189,8 @@ impl RuleState {
         Box::pin(async move {
             session.check_open()?;
             self.engine.require_create_integration(session)?;
-            let level = self.engine.metadata().level();
-            self.with_compiler(move |compiler| compiler.test_script(&request, level)).await
+            self.with_compiler(move |compiler| compiler.test_script(&request)).await
         })
-    }
-
-    /// The level of a stored chain. An edit keeps it, because it must not change what the other nodes do.
-    pub(crate) fn level_of(&self, chain: &Chain) -> ClusterLevel {
-        chain.level().min(self.engine.metadata().level())
     }
 
     /// The file of a chain, with its secrets masked.

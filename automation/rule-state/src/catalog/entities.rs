@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::Session;
 use futures::future::BoxFuture;
-use model::rules::{Chain, MAIN, Queue, RuleCatalog, Uuid};
+use model::rules::{Chain, ChainLevel, MAIN, Queue, RuleCatalog, Uuid};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
 
@@ -120,7 +120,7 @@ impl RuleState {
             entity.retain(|key, _| !["createdTime", "root"].contains(&key.as_str()));
             let (mut catalog, mut options) = (self.own_catalog(session), ImportOptions::default());
             let mut metadata = json!({"nodes": []});
-            let mut level = self.engine.metadata().level();
+            let mut level = ChainLevel::Current;
             if let Some(id) = id {
                 let stored = self.own_chain_by_id(session, id)?;
                 metadata = self.exported_parts(&stored).await?.1.into();
@@ -130,7 +130,7 @@ impl RuleState {
                 catalog.chains.insert(0, Arc::new(Chain { name: name.to_owned(), ..Chain::clone(&stored) }));
                 // The nodes stay as they are, including any stubs.
                 options.overwrites = true;
-                level = self.level_of(&stored);
+                level = stored.level();
             }
             let file = json!({"ruleChain": entity, "metadata": metadata}).to_string();
             let saved = self.import_into(session, catalog, file, options, level).await?;

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use mnode::RuleChange;
 use model::executor::NodeCounters;
 use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog, Uuid};
-use model::{ClusterLevel, Code, Error, Result};
+use model::{Code, Error, Result};
 use serde_json::Value;
 
 use super::chain_change::ChainChange;
@@ -99,9 +99,9 @@ impl RuleState {
                 return Err(Error::text(Code::Conflict, text)
                     .hint("nothing was stored: read it again and repeat the change"));
             }
-            let (user, revision, level) = (session.user.to_string(), edit.revision, self.level_of(&stored));
+            let (user, revision) = (session.user.to_string(), edit.revision);
             let compile = move |compiler: &dyn ChainCompiler| {
-                compile_edit(compiler, &catalog, &user, &stored, level, edit.change)
+                compile_edit(compiler, &catalog, &user, &stored, edit.change)
             };
             let Imported { chains, warnings, .. } = self.with_compiler(compile).await?;
             // With the revision, the mnode also refuses the change if another one has overtaken it.
@@ -116,7 +116,6 @@ fn compile_edit(
     catalog: &RuleCatalog,
     user: &str,
     stored: &Chain,
-    level: ClusterLevel,
     change: ChainChange,
 ) -> Result<Imported> {
     // An export would not do: its secrets are found by node id, and removing a node changes the ids of its namesakes.
@@ -136,7 +135,8 @@ fn compile_edit(
             overwrites: true,
             stubs_unsupported,
             links,
-            level,
+            // An edit must not change what the other nodes do.
+            level: stored.level(),
             now_ns: 0,
             seed: 0,
         };

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use model::Error;
 use model::cold::ColdCollect as _;
 use model::executor::NodeCounters;
-use model::rules::{Chain, NodeId, Queue, RuleCatalog, Uuid};
-use model::{ClusterLevel, Error, Feature};
+use model::rules::{Chain, ChainLevel, NodeId, Queue, RuleCatalog, Uuid};
 
 pub(crate) use self::debug::DebugLimit;
 pub(crate) use self::graph::{Graph, Link, Vertex};
@@ -35,7 +35,7 @@ pub struct Chains {
 pub(crate) struct Compiled {
     pub source: Arc<Chain>,
     pub graph: Result<Arc<Graph>, Error>,
-    level: ClusterLevel,
+    level: ChainLevel,
 }
 
 /// The chain that the messages of a queue enter.
@@ -51,7 +51,7 @@ impl Root {
         let (mut open, mut seen, mut takes_nested_values) = (vec![id], BTreeSet::new(), true);
         while let Some(next) = open.pop() {
             if let Some(chain) = chains.get(&next).filter(|_| seen.insert(next)) {
-                takes_nested_values &= chain.level.has(Feature::ChainLevels);
+                takes_nested_values &= chain.level == ChainLevel::Current;
                 open.extend_from_slice(&chain.source.calls);
             }
         }

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use model::fields::Fields;
-use model::rules::{Chain, NodeId};
-use model::{ClusterLevel, Code, Error, Result};
+use model::rules::{Chain, ChainLevel, NodeId};
+use model::{Code, Error, Result};
 use serde_json::Value;
 
 use super::Object;
@@ -155,7 +155,7 @@ impl NodeDefinition {
         })
     }
 
-    pub(crate) fn info(&self, id: NodeId, chain_name: &str, level: ClusterLevel) -> NodeInfo {
+    pub(crate) fn info(&self, id: NodeId, chain_name: &str, level: ChainLevel) -> NodeInfo {
         let (name, queue_name) = (self.name.clone(), self.queue_name.clone());
         NodeInfo { id, name, chain_name: chain_name.to_owned(), level, queue_name }
     }

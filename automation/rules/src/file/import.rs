@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::cold::ColdCollect as _;
 use model::fields::Fields;
 use model::integration::SecretJson;
-use model::rules::{CHAIN_LEVEL_KEY, Chain, Import, Imported, MAIN, NodeId, Uuid};
-use model::{Code, Error, Feature, Result, secrets};
+use model::rules::{CHAIN_LEVEL_KEY, Chain, ChainLevel, Import, Imported, MAIN, NodeId, Uuid};
+use model::{Code, Error, Result, secrets};
 use serde_json::Value;
 
 use super::build::build_node;
@@ -161,7 +161,7 @@ impl<'a> Importer<'a> {
         document.header.extend(external_id.map(|id| (EXTERNAL_ID.to_owned(), id.into())));
         document.header.insert("name".to_owned(), name.as_str().into());
         document.header.insert("type".to_owned(), "CORE".into());
-        if self.import.level.has(Feature::ChainLevels) {
+        if self.import.level == ChainLevel::Current {
             document.header.insert(CHAIN_LEVEL_KEY.to_owned(), self.import.level.number().into());
         }
         document.upgrade_chain_connections(&mut findings.problems);
@@ -309,8 +309,8 @@ impl<'a> Importer<'a> {
     /// A warning if the called chain `id` keeps the older behaviour, because its callers share a part of that.
     fn older_callee(&self, id: Uuid) -> Option<String> {
         let stored = self.import.catalog.chain(id).filter(|stored| !self.names.contains_key(&stored.name))?;
-        let (name, level) = (&stored.name, stored.level());
-        (level < self.import.level).then(|| {
+        let (name, level) = (&stored.name, stored.level().number());
+        (level < self.import.level.number()).then(|| {
             format!("it calls the chain \"{name}\" of level {level}, so both get the objects and arrays of a topic's rows as text; import that chain again")
         })
     }

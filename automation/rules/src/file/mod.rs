@@ -18,7 +18,7 @@ mod shapes;
 mod tests;
 
 use model::rules::{CHAIN_LEVEL_KEY, Chain, ChainCompiler, Import, Imported, MAIN, NodeId, RuleCatalog};
-use model::{ClusterLevel, Error, Result, secrets};
+use model::{Error, Result, secrets};
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::build::build_node;
@@ -81,7 +81,7 @@ impl ChainCompiler for Compiler {
         Ok(Definition::of_stored(chain)?.node_ids(chain.id, &self.types))
     }
 
-    fn test_script(&self, request: &str, level: ClusterLevel) -> Result<String> {
-        crate::script::test_script(request, level, self.types.scripts())
+    fn test_script(&self, request: &str) -> Result<String> {
+        crate::script::test_script(request, self.types.scripts())
     }
 }

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use model::Code;
-use model::rules::{DEFAULT_CHAIN, DEFAULT_CHAIN_NAME, Uuid};
+use model::rules::{ChainLevel, DEFAULT_CHAIN, DEFAULT_CHAIN_NAME, Uuid};
 
 use super::*;
 use crate::fixtures::{catalog, chain_file, import_of, node_json, types};
@@ -45,21 +45,19 @@ fn the_default_chain_imports_without_warnings() {
 
 #[test]
 fn an_import_gives_the_level_and_no_file_carries_it() {
-    use model::ClusterLevel;
-
     let catalog = catalog();
     let import = |file: &str, level| {
         compiler().import(file, &Import { level, ..import_of(&catalog) }).unwrap().chains.remove(0)
     };
-    let marked = import(&acknowledging("a").to_string(), ClusterLevel::NEWEST);
+    let marked = import(&acknowledging("a").to_string(), ChainLevel::Current);
     assert!(marked.document.0.contains(r#""tidemarkLevel":12"#), "the mark is stored, so it must not change");
-    let unmarked = import(&marked.document.0, ClusterLevel::PREVIOUS);
-    assert!(!unmarked.document.0.contains("tidemarkLevel"), "the previous release would ignore it");
-    assert_eq!([marked.level(), unmarked.level()], [ClusterLevel::NEWEST, ClusterLevel::PREVIOUS]);
+    let unmarked = import(&marked.document.0, ChainLevel::Legacy);
+    assert!(!unmarked.document.0.contains("tidemarkLevel"));
+    assert_eq!([marked.level(), unmarked.level()], [ChainLevel::Current, ChainLevel::Legacy]);
 
     let exported = compiler().export(&unmarked, &catalog).unwrap();
     assert_eq!(compiler().export(&marked, &catalog).unwrap(), exported);
-    assert_eq!(import(&exported, ClusterLevel::NEWEST).level(), ClusterLevel::NEWEST);
+    assert_eq!(import(&exported, ChainLevel::Current).level(), ChainLevel::Current);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 use model::Code;
-use model::rules::{ChainCompiler as _, Import, RuleCatalog};
+use model::rules::{ChainCompiler as _, ChainLevel, Import, RuleCatalog};
 use serde_json::{Value, json};
 
 use super::*;
@@ -425,7 +425,7 @@ async fn a_row_has_nested_values_unless_it_can_reach_an_older_chain() {
     {
         let mut world = World::new(&files);
         if let Some(index) = older {
-            let import = Import { level: model::ClusterLevel::PREVIOUS, ..import_of(&world.catalog) };
+            let import = Import { level: ChainLevel::Legacy, ..import_of(&world.catalog) };
             let chain =
                 Compiler::new(types()).import(&files[index].to_string(), &import).unwrap().chains.remove(0);
             world.change(|catalog| catalog.chains[index] = Arc::new(chain));

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::rules::Message;
-use model::{ClusterLevel, Code, Error, Feature, Result};
+use model::rules::{ChainLevel, Message};
+use model::{Code, Error, Result};
 use tokio::time::Instant;
 
 use super::program::{Program, failed};
@@ -35,7 +35,7 @@ impl Signature {
 pub(crate) enum Language {
     JavaScript,
     Tbel,
-    /// TBEL in a chain without [`Feature::ChainLevels`], which keeps the results of release 0.4.0.
+    /// TBEL in a chain of [`ChainLevel::Legacy`], which keeps the results of release 0.4.0.
     LegacyTbel,
 }
 
@@ -43,9 +43,9 @@ impl Language {
     pub(crate) const CHOICES: &[(&str, Self)] = &[("JS", Self::JavaScript), ("TBEL", Self::Tbel)];
 
     /// The language as a chain of `level` has it.
-    pub(crate) const fn at(self, level: ClusterLevel) -> Self {
+    pub(crate) const fn at(self, level: ChainLevel) -> Self {
         match self {
-            Self::Tbel if !level.has(Feature::ChainLevels) => Self::LegacyTbel,
+            Self::Tbel if matches!(level, ChainLevel::Legacy) => Self::LegacyTbel,
             language => language,
         }
     }

@@ -319,8 +319,7 @@ fn test_script_answers_with_output_or_error() {
     let answer = |kind: &str, script: &str| {
         let request =
             json!({"scriptType": kind, "script": script, "msg": r#"{"v":1}"#, "metadata": {"k": 2}});
-        let answer =
-            test_script(&request.to_string(), model::ClusterLevel::NEWEST, &ScriptSettings::default());
+        let answer = test_script(&request.to_string(), &ScriptSettings::default());
         answer.map(|answer| serde_json::from_str::<Value>(&answer).unwrap())
     };
     assert_eq!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::fields::Fields;
 use model::rules::{EntityType, Message, Originator, POST_TELEMETRY, Uuid};
-use model::{ClusterLevel, Code, Result};
+use model::{Code, Result};
 use serde_json::{Value, json};
 
 use super::prepared::{Language, Script, Signature};
@@ -37,7 +37,7 @@ const SCRIPT_TYPES: &[(&str, ScriptType)] = &[
 ///
 /// # Errors
 /// The request is malformed. An error of the script is part of the answer.
-pub(crate) fn test_script(request: &str, level: ClusterLevel, settings: &ScriptSettings) -> Result<String> {
+pub(crate) fn test_script(request: &str, settings: &ScriptSettings) -> Result<String> {
     let mut fields = Fields::parse(Code::InvalidParameters, "request", request)?;
     let source = fields.required_text("script")?;
     let kind = fields.choice("scriptType", SCRIPT_TYPES)?;
@@ -45,7 +45,7 @@ pub(crate) fn test_script(request: &str, level: ClusterLevel, settings: &ScriptS
     let language = fields.choice("scriptLang", Language::CHOICES)?.unwrap_or(Language::JavaScript);
     let message = sample(&mut fields)?;
     let signature = if kind == ScriptType::Generate { Signature::Generator } else { Signature::Message };
-    let script = Script::compile(&source, language.at(level), signature, settings);
+    let script = Script::compile(&source, language, signature, settings);
     let answer = match script.and_then(|script| run(&script, kind, &message)) {
         Ok(output) => json!({"output": output, "error": ""}),
         Err(error) => json!({"output": "", "error": error.to_string()}),

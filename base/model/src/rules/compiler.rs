@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use super::{Chain, NodeId, RuleCatalog, Uuid};
-use crate::cluster_level::ClusterLevel;
+use super::{Chain, ChainLevel, NodeId, RuleCatalog, Uuid};
 use crate::error::{Error, Result};
 
 /// The name in [`DEFAULT_CHAIN`].
@@ -33,11 +32,10 @@ pub trait ChainCompiler: Debug + Send + Sync {
     fn node_ids(&self, chain: &Chain) -> Result<Vec<NodeId>>;
 
     /// Runs a script on a sample. Takes the body of `POST /api/ruleChain/testScript`, and returns that of its response.
-    /// The script behaves as in a chain of `level`.
     ///
     /// # Errors
     /// The request is malformed.
-    fn test_script(&self, request: &str, level: ClusterLevel) -> Result<String>;
+    fn test_script(&self, request: &str) -> Result<String>;
 }
 
 /// The circumstances of an import.
@@ -56,8 +54,8 @@ pub struct Import<'a> {
     /// What ids of another server stand for here: a chain, or the originator of a generator. A key may also be the
     /// name of the node that has the id.
     pub links: &'a BTreeMap<String, String>,
-    /// The [`Chain::level`] that the chains get. It must not be above the cluster's.
-    pub level: ClusterLevel,
+    /// The [`Chain::level`] that the chains get.
+    pub level: ChainLevel,
     /// For the creation time and the ids.
     pub now_ns: i64,
     /// For the ids.

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use executor::Settings;
-use model::rules::{Import, Imported, RuleCatalog};
-use model::{ClusterLevel, Code, Error, Result};
+use model::rules::{ChainLevel, Import, Imported, RuleCatalog};
+use model::{Code, Error, Result};
 use tool_common::print::print_line;
 use tool_common::{note, print_error, text_file};
 
@@ -47,7 +47,7 @@ impl FileArgs {
     }
 
     pub(super) fn check(&self, text: &str, catalog: &RuleCatalog) -> Result<Imported, Vec<Error>> {
-        check(text, catalog, self.unsupported == "stub", &self.links(), ClusterLevel::NEWEST)
+        check(text, catalog, self.unsupported == "stub", &self.links(), ChainLevel::Current)
     }
 
     /// Prints the problems or the warnings of a check.
@@ -73,7 +73,7 @@ pub(super) fn check(
     catalog: &RuleCatalog,
     stubs_unsupported: bool,
     links: &BTreeMap<String, String>,
-    level: ClusterLevel,
+    level: ChainLevel,
 ) -> Result<Imported, Vec<Error>> {
     let import = Import {
         catalog,

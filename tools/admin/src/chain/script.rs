@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use executor::Settings;
 use model::rules::{ChainCompiler as _, POST_TELEMETRY};
-use model::{ClusterLevel, Code, Error, Result};
+use model::{Code, Error, Result};
 use serde_json::{Map, Value, json};
 use tool_common::print::print_line;
 use tool_common::{note, text_file};
@@ -48,8 +48,7 @@ pub(super) fn run(args: &ScriptArgs) -> Result<ExitCode> {
         "metadata": args.metadata,
         "msgType": args.msg_type,
     });
-    let answer =
-        executor::compiler(&Settings::default()).test_script(&request.to_string(), ClusterLevel::NEWEST)?;
+    let answer = executor::compiler(&Settings::default()).test_script(&request.to_string())?;
     let answer: Value = serde_json::from_str(&answer).map_err(Error::internal)?;
     let text = |key| answer.get(key).and_then(Value::as_str).unwrap_or_default();
     if text("error").is_empty() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::fields::Fields;
-use model::rules::{EntityType, Message, NodeId, Originator, Reply, Request, Uuid};
-use model::{ClusterLevel, Code, Error, Result};
+use model::rules::{ChainLevel, EntityType, Message, NodeId, Originator, Reply, Request, Uuid};
+use model::{Code, Error, Result};
 use rules::{Context, Node, NodeInfo, Output, Services, Setup};
 use serde_json::{Value, json};
 
@@ -47,10 +47,10 @@ impl Services for Subject {
 
 impl Subject {
     fn build(alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
-        Self::build_at(ClusterLevel::NEWEST, alias, configuration, settings)
+        Self::build_at(ChainLevel::Current, alias, configuration, settings)
     }
 
-    fn build_at(level: ClusterLevel, alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
+    fn build_at(level: ChainLevel, alias: &str, configuration: &Value, settings: Settings) -> Result<Self> {
         let id = NodeId { chain: Uuid([1; 16]), node: 1 };
         let info = NodeInfo { id, name: "n".into(), chain_name: "c".into(), level, queue_name: None };
         let mut config = Fields::parse(Code::NodeConfig, "configuration", &configuration.to_string())?;

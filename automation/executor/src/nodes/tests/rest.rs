@@ -1,4 +1,5 @@
-use model::{ClusterLevel, Code};
+use model::Code;
+use model::rules::ChainLevel;
 use rules::Output;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -72,7 +73,7 @@ async fn response_headers_keep_their_case_except_in_an_older_chain() {
         ("Content-Length", "0", ""),
         ("Transfer-Encoding", "chunked", "2\r\n{}\r\n0\r\n\r\n"),
     ] {
-        for level in [ClusterLevel::NEWEST, ClusterLevel::PREVIOUS] {
+        for level in [ChainLevel::Current, ChainLevel::Legacy] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let url = format!("http://{}/", listener.local_addr().unwrap());
             let configuration = json!({"restEndpointUrlPattern": url, "requestMethod": "GET"});
@@ -91,7 +92,7 @@ async fn response_headers_keep_their_case_except_in_an_older_chain() {
                 let found = [name, &name.to_lowercase()].map(|key| passed.metadata.get(key));
                 assert_eq!(
                     found,
-                    if level == ClusterLevel::NEWEST { [Some(value), None] } else { [None, Some(value)] }
+                    if level == ChainLevel::Current { [Some(value), None] } else { [None, Some(value)] }
                 );
             }
         }

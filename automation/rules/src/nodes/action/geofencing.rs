@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::rules::{EntityType, Message, Originator, Scope};
-use model::{Feature, Result};
+use model::Result;
+use model::rules::{ChainLevel, EntityType, Message, Originator, Scope};
 
 use crate::journal::{Recorded, Subject};
 use crate::nodes::common::config::{duration_ns, flag};
@@ -59,7 +59,7 @@ pub(super) fn build(setup: &mut Setup<'_>, (): &()) -> Result<Box<dyn Node>> {
         inside_ns_min: duration_ns(config, "minInsideDuration", 1)?,
         outside_ns_min: duration_ns(config, "minOutsideDuration", 1)?,
         reports_each_message: flag(config, "reportPresenceStatusOnEachMessage", setup.version > 0)?,
-        finds_child_tables: setup.info.level.has(Feature::ChainLevels),
+        finds_child_tables: setup.info.level == ChainLevel::Current,
         attribute: attribute_name(setup),
         states: States::default(),
     }))

@@ -93,7 +93,7 @@ impl ChainStates {
     /// The chain's level, if importing it again can change its results.
     pub fn older_level(&self, name: &str) -> Option<u32> {
         let level = u32::try_from(self.0.as_ref().ok()?.get(name)?.count("level")?).ok()?;
-        (level < model::ClusterLevel::NEWEST.number()).then_some(level)
+        (level < model::rules::ChainLevel::Current.number()).then_some(level)
     }
 
     /// Why a chain has failed, or nothing.

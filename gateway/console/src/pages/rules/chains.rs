@@ -15,7 +15,7 @@ use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) const CREATE: &str = "/console/rules/new";
 const OLDER_LEVEL: &str =
-    "It behaves as in the previous release until you import it again. See Upgrading in the manual.";
+    "It behaves as in release 0.4.0 until you import it again. See Upgrading in the manual.";
 
 pub(super) async fn page(operator: Operator) -> Response {
     let states = ChainStates::read(&operator).await;
