@@ -169,9 +169,6 @@ async fn a_cluster_runs_a_query_once_and_goes_on_after_a_failover() {
     let leader = cluster.leader(1).await;
     let follower = leader % 3 + 1;
     cluster.node(follower).sql("CREATE DATABASE d VGROUPS 1 REPLICA 3");
-    let refusal = result(cluster.node(follower), COUNTER);
-    assert!(refusal["error"].as_str().unwrap().contains("needs cluster level 12"), "{refusal}");
-    cluster.node(follower).sql("FINALIZE UPGRADE");
     start_counter(cluster.node(follower));
     await_count(cluster.node(follower), now_s() + 1).await;
 

@@ -28,7 +28,6 @@ mod membership;
 mod metrics;
 mod placement;
 mod policy_expiry;
-mod policy_statements;
 mod protocols;
 mod queries;
 mod quiet;

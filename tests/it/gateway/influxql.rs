@@ -86,13 +86,6 @@ fn copy() {
     run("test_copy.py");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-async fn copy_before_an_upgrade_is_finalized() {
-    let cluster = Cluster::start_at_previous_level().await;
-    pytest_with_influxdb(cluster.node(2), "influxql/test_copy_level_11.py", &[]);
-}
-
 #[test]
 #[ignore = "extended suite: 50,000 queries, each also on InfluxDB"]
 fn extended_generated_queries() {

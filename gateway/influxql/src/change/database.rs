@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use gateway_http::agent;
-use model::{
-    Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Feature, Result, RetentionPolicy, invariant,
-};
+use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy, invariant};
 use query::ast::Statement;
 
 use super::duration::{self, alter_hint, asked_minutes, granted_minutes, keep_minutes};
@@ -29,7 +27,7 @@ pub(super) async fn create(cx: &Context, name: &str, policy: &Policy) -> Result<
     let has_policy = *policy != Policy::default();
     duration::set_keep(options, policy)?;
     DatabaseChange::DefaultPolicy(default.to_owned()).apply(options);
-    if has_policy && retention::stores_policies(cx) {
+    if has_policy {
         // KEEP is its duration.
         DatabaseChange::SetPolicy(RetentionPolicy {
             duration_ns: None,
@@ -70,7 +68,7 @@ async fn check_default_policy(
         && (cx.engine.require_read(&cx.session, &database.name).is_err()
             || retention::has_points(cx, database, name).await?)
     {
-        return cx.engine.metadata().level().require(Feature::RetentionPolicies);
+        return Ok(());
     }
     Err(duration::conflict(duration::CONFLICT, database, name).hint(alter_hint(database, name, granted)))
 }

@@ -1,6 +1,6 @@
 //! The durations of a retention policy: those that a statement asks for, and those that it gets.
 
-use model::{Code, DatabaseInfo, DatabaseOptions, Error, Feature, Result, RetentionPolicy, minutes_text};
+use model::{Code, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy, minutes_text};
 
 use crate::context::Context;
 use crate::syntax::Name;
@@ -91,11 +91,8 @@ pub(super) fn warn_of_differences(
         let granted = granted_minutes(options, asked);
         let reason = if kept == granted {
             "a day is the shortest duration".to_owned()
-        } else if cx.engine.metadata().level().has(Feature::RetentionPolicies) {
-            format!("CREATE removes no points; {}", alter_hint(database, name, granted))
         } else {
-            "until FINALIZE UPGRADE, a duration is at least three times the database's shard duration"
-                .to_owned()
+            format!("CREATE removes no points; {}", alter_hint(database, name, granted))
         };
         let kept = if kept < options.keep_minutes_max() { minutes_text(kept) } else { "ever".to_owned() };
         let text = format!(

@@ -1,6 +1,6 @@
 //! Gives a database one of InfluxDB's retention policies, before its points are copied.
 
-use model::{DatabaseInfo, Feature, Result, RetentionPolicy};
+use model::{DatabaseInfo, Result, RetentionPolicy};
 use proto::influx::{self, DefineResponse, PolicyDefinition};
 
 use super::duration::{asked_minutes, duration_text, granted_minutes};
@@ -63,7 +63,6 @@ async fn store(
     granted: u64,
     definition: &PolicyDefinition,
 ) -> Result<()> {
-    cx.engine.metadata().level().require(Feature::RetentionPolicies)?;
     let (options, name) = (&database.options, definition.name.as_str());
     let (kept, has_old_points) = (options.policy_keep_minutes(name), definition.has_old_points);
     let is_defined = options.policies.get(name).is_some_and(|stored| *stored != RetentionPolicy::new(name));

@@ -4,7 +4,6 @@ mod database;
 mod delete;
 mod duration;
 mod import;
-mod level_11;
 mod retention;
 
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! CREATE, ALTER and DROP RETENTION POLICY. Only ALTER shortens what existing points keep.
 
 use ingest::stored_policy;
-use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Feature, Result, RetentionPolicy};
+use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy};
 use query::ast::Statement;
 
 use super::duration::{self, alter_hint, asked_minutes, granted_minutes, keep_minutes};
-use super::{delete, execute, has_normal_tables, level_11, owned};
+use super::{delete, execute, has_normal_tables, owned};
 use crate::context::Context;
 use crate::source;
 use crate::syntax::Name;
@@ -17,10 +17,6 @@ pub(super) async fn create(cx: &Context, database: &str, policy: &Policy) -> Res
     let (options, asked) = (&database.options, asked_minutes(policy)?);
     if name.is_empty() {
         return Err(Error::text(Code::InvalidDatabaseOption, "invalid name").hint("give the policy a name"));
-    }
-    if !stores_policies(cx) {
-        return apply(cx, &database, name, policy, level_11::create(cx, &database, name, policy).await?)
-            .await;
     }
     let kept = options.policy_keep_minutes(name);
     let granted = asked.map_or(kept, |asked| granted_minutes(options, asked));
@@ -55,9 +51,6 @@ pub(super) async fn alter(cx: &Context, database: &str, policy: &Policy) -> Resu
         return Err(Error::text(Code::InvalidDatabaseOption, format!("retention policy not found: {name}"))
             .hint("SHOW RETENTION POLICIES lists the others"));
     };
-    if !stores_policies(cx) {
-        return apply(cx, &database, name, policy, level_11::alter(cx, &database, name, policy).await?).await;
-    }
     if asked.is_some() {
         altered.duration_ns = duration::defined(name, policy).duration_ns;
     }
@@ -75,7 +68,6 @@ pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()>
         Err(error) if error.code() == Code::DatabaseNotExist => return Ok(()),
         found => found?,
     };
-    cx.engine.metadata().level().require(Feature::RetentionPolicies)?;
     // No policy has this name, and in `_rp` it would mean the untagged one.
     if name.is_empty() {
         return Ok(());
@@ -160,10 +152,6 @@ pub(super) async fn has_points(cx: &Context, database: &DatabaseInfo, name: &str
 /// The `_rp` of a policy. Unlike in a write or a query, `default` is no alias.
 fn tag_of<'a>(options: &DatabaseOptions, name: &'a str) -> &'a str {
     if name == options.untagged_policy_name() { "" } else { name }
-}
-
-pub(super) fn stores_policies(cx: &Context) -> bool {
-    cx.engine.metadata().level().has(Feature::RetentionPolicies)
 }
 
 /// The error of a CREATE whose policy is not the default one.

@@ -1,7 +1,7 @@
 //! CREATE and DROP CONTINUOUS QUERY.
 
 use mnode::ContinuousChange;
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 use routing::MetadataChange;
 
 use super::stored;
@@ -42,7 +42,6 @@ pub(crate) async fn drop_query(cx: &Context, database: &str, name: &str) -> Resu
 }
 
 async fn change(cx: &Context, change: ContinuousChange) -> Result<()> {
-    cx.engine.metadata().level().require(Feature::ContinuousQueries)?;
     cx.engine.change_metadata(&cx.session, MetadataChange::continuous(change)).await
 }
 
