@@ -7,22 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, Schema};
-use datafusion::common::ScalarValue;
-use datafusion::error::Result as DfResult;
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{Column, Literal, in_list};
 use futures::future::{BoxFuture, join_all};
 use ingest::identity::{Choice, choose, has_tags, imported_table_name, twins};
-use ingest::points::{is_series_name, series_table_name};
+use ingest::points::series_table_name;
 use model::series::is_generated_name;
 use model::tag_digest::{DigestRequest, digest, is_absent, is_server_tag};
-use model::{
-    ColumnDef, DatabaseId, DatabaseInfo, Feature, Precision, Result, StableInfo, TableInfo, TableKind, Value,
-};
-use query::source::{TableFilter, TableListRequest, TagCondition};
+use model::{DatabaseId, DatabaseInfo, Result, StableInfo, TableInfo, TableKind, Value};
+use query::source::TableListRequest;
 use query::stream::is_stream_child;
-use store::value_array;
 
 use crate::engine::Engine;
 use crate::session::Session;
@@ -70,17 +62,7 @@ impl Engine {
         wanted: &[WantedSeries<'_>],
     ) -> Result<Vec<Choice<Child>>> {
         let is_retagged = self.is_retagged(layout, stable)?;
-        let children = if is_retagged && !self.has_digests() {
-            let filter = shared_tags_filter(stable, wanted, layout.options.precision);
-            let filter = Some(filter.map_err(query::from_datafusion)?);
-            let mut children =
-                self.list_children(layout, TableListRequest { stable: stable.uid, filter }).await?;
-            // Nodes of the previous release choose no other table.
-            children.retain(|child| is_series_name(stable, &child.name));
-            children
-        } else {
-            self.children_by_digest(layout, stable, wanted, is_retagged).await?
-        };
+        let children = self.children_by_digest(layout, stable, wanted, is_retagged).await?;
         self.choose_among(layout, stable, wanted, children).await
     }
 
@@ -147,7 +129,7 @@ impl Engine {
             choose(&stable.name, series.tags_hold_name, &equal, |child| (child.name.as_str(), tags_of(child)))
         };
         let mut choices = Vec::from_iter(wanted.iter().map(choice));
-        if self.has_digests() && self.is_retagged(layout, stable)? {
+        if self.is_retagged(layout, stable)? {
             self.choose_with_later_tags(layout, stable, wanted, &mut choices).await?;
         }
         if choices.iter().any(|choice| matches!(choice, Choice::Existing(_))) {
@@ -190,15 +172,11 @@ impl Engine {
         Ok(())
     }
 
-    fn has_digests(&self) -> bool {
-        self.cache.metadata().level().has(Feature::TagDigests)
-    }
-
     fn is_retagged(&self, layout: &DatabaseInfo, stable: &StableInfo) -> Result<bool> {
         Ok(self.cache.catalog().database(&layout.name)?.retagged.contains(&stable.uid))
     }
 
-    /// The children that may have the tags of one of the series. Until an upgrade is finalized, it finds none.
+    /// The children that may have the tags of one of the series.
     async fn children_by_digest(
         &self,
         layout: &Arc<DatabaseInfo>,
@@ -206,9 +184,6 @@ impl Engine {
         wanted: &[WantedSeries<'_>],
         includes_generated: bool,
     ) -> Result<Vec<Child>> {
-        if !self.has_digests() {
-            return Ok(Vec::new());
-        }
         let digests = wanted.iter().map(|series| series.digest(stable)).collect();
         let request = &DigestRequest { stable: stable.uid, digests, includes_generated };
         let (mut layout, needs_all) = (Arc::clone(layout), self.is_retagged(layout, stable)?);
@@ -318,32 +293,4 @@ pub(crate) fn tags_of(table: &TableInfo) -> &[Value] {
         TableKind::Child { tags, .. } => tags,
         TableKind::Normal { .. } => &[],
     }
-}
-
-/// Selects the children by each tag that all of the series have.
-fn shared_tags_filter(
-    stable: &StableInfo,
-    wanted: &[WantedSeries<'_>],
-    precision: Precision,
-) -> DfResult<TableFilter> {
-    let mut filter = TableFilter::all();
-    for (position, tag) in stable.schema.tags.iter().enumerate() {
-        let values = wanted.iter().map(|series| series.tag(position).filter(|value| !is_absent(value)));
-        if let Some(values) = values.collect::<Option<Vec<_>>>() {
-            filter.tags.push(one_of(tag, &values, precision)?);
-        }
-    }
-    Ok(filter)
-}
-
-fn one_of(tag: &ColumnDef, values: &[&Value], precision: Precision) -> DfResult<TagCondition> {
-    let data_type = tag.data_type.arrow(precision);
-    let array = value_array(&data_type, values.iter().copied().map(Some));
-    let mut list: Vec<Arc<dyn PhysicalExpr>> = Vec::with_capacity(values.len());
-    for row in 0..values.len() {
-        list.push(Arc::new(Literal::new(ScalarValue::try_from_array(&array, row)?)));
-    }
-    let schema = Arc::new(Schema::new(vec![Field::new(tag.name.clone(), data_type, true)]));
-    let predicate = in_list(Arc::new(Column::new(&tag.name, 0)), list, &false, &schema)?;
-    Ok(TagCondition { tag: tag.id, predicate, schema })
 }

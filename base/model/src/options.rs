@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AcceptedTimes, Code, Error, Feature, Policies, Precision, Result, RetentionPolicy, TableKeeps, TableUid,
-    Zone, format_timestamp,
+    AcceptedTimes, Code, Error, Policies, Precision, Result, RetentionPolicy, TableKeeps, TableUid, Zone,
+    format_timestamp,
 };
 
 /// Everything CREATE DATABASE can say that Tidemark keeps. Options that only tune TDengine's own files are kept to be
@@ -107,15 +107,6 @@ pub enum DatabaseChange {
 }
 
 impl DatabaseChange {
-    /// What the cluster must have before the change is sent to the mnode.
-    #[must_use]
-    pub const fn feature(&self) -> Option<Feature> {
-        match self {
-            Self::SetPolicy(_) | Self::DropPolicy(_) | Self::UsePolicy(_) => Some(Feature::RetentionPolicies),
-            _ => None,
-        }
-    }
-
     /// Puts the change into `options`.
     pub fn apply(&self, options: &mut DatabaseOptions) {
         match *self {

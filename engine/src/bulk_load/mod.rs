@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
-use model::{Code, DatabaseInfo, Error, Feature, Result, SqlDialect, StableInfo, TableSchema, TableUid};
+use model::{Code, DatabaseInfo, Error, Result, SqlDialect, StableInfo, TableSchema, TableUid};
 use query::ast::{DropTable, ObjectName, Statement};
 use query::binding::Binding;
 use query::insert::{InsertCatalog, InsertTarget, InsertTemplate, TargetKind};
@@ -106,8 +106,7 @@ impl Engine {
             // Concurrent loads may all find the table missing.
             let create = definition.create_statement(if_exists == IfExists::Append)?;
             self.dry_run(cx, &template, PlannedTable::new(database, definition.schema()), first).await?;
-            let keeps_all =
-                !definition.has_declared_key() && self.cache.metadata().level().has(Feature::HiddenKeys);
+            let keeps_all = !definition.has_declared_key();
             if !keeps_all {
                 definition.overwrites(names.clone()).check(&Binding::new(first.columns().to_vec())?)?;
             }

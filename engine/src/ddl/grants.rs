@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use mnode::{Access, Database, Grant, Metadata, TableGrantAction};
 use model::grant::{GrantObject, TableGrant, TagCondition};
 use model::rules::SERVER_PREFIX;
-use model::{Code, Error, Feature, Result, TableInfo, quote_name};
+use model::{Code, Error, Result, TableInfo, quote_name};
 use query::ast::{AlterTable, ObjectName, Right, Statement};
 use routing::MetadataChange;
 
@@ -137,7 +137,7 @@ impl Engine {
         target: Target,
         condition: Option<TagCondition>,
     ) -> Result<Vec<String>> {
-        self.check_grantor(session, &target)?;
+        self.require_owner(session, &target.database)?;
         let object = self.grant_object(&target).await?;
         let metadata = self.cache.metadata();
         let mut notes = Vec::new();
@@ -163,7 +163,7 @@ impl Engine {
     }
 
     async fn revoke_tables(&self, session: &Session, target: Target) -> Result<Vec<String>> {
-        self.check_grantor(session, &target)?;
+        self.require_owner(session, &target.database)?;
         let mut notes = Vec::new();
         if !target.is_granted(&self.cache.metadata()) {
             // A misspelled name must not pass for a revoked grant.
@@ -174,12 +174,6 @@ impl Engine {
         self.change_metadata(session, MetadataChange::table_grant(&target.database, action)).await?;
         notes.extend(remaining_access(&self.cache.metadata(), &target));
         Ok(notes)
-    }
-
-    /// Comes before any table is looked up, and before a leader of the previous release could get the request.
-    fn check_grantor(&self, session: &Session, target: &Target) -> Result<()> {
-        self.require_owner(session, &target.database)?;
-        self.cache.metadata().level().require(Feature::TableGrants)
     }
 
     async fn grant_object(&self, target: &Target) -> Result<GrantObject> {

@@ -1,6 +1,6 @@
 //! GRANT and REVOKE on tables: what they store, refuse and note.
 
-use model::{ClusterLevel, Code, SqlDialect, Zone};
+use model::{Code, SqlDialect, Zone};
 
 use super::{Fixture, PASSWORD, log_in};
 use crate::resolve::Found;
@@ -193,14 +193,4 @@ async fn a_table_keeps_its_grants_when_it_gets_a_hidden_key() {
         Vec::from_iter(metadata.table_grants().map(|grant| grant.covers_normal_table(&found.table))),
         [true]
     );
-}
-
-#[tokio::test]
-async fn the_previous_level_refuses_them() {
-    let db =
-        Fixture::open_at(tempfile::tempdir().unwrap(), SqlSettings::default(), ClusterLevel::PREVIOUS).await;
-    db.sql("CREATE DATABASE d VGROUPS 1").await;
-    for sql in ["GRANT READ ON d.* WITH k = 1 TO PUBLIC", "REVOKE READ ON d.t FROM PUBLIC"] {
-        assert_eq!(db.try_sql(&db.root, sql).await.unwrap_err().code(), Code::UpgradeNotFinalized, "{sql}");
-    }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use model::{ClusterLevel, Code, Result, SqlDialect, Zone};
+use model::{Code, Result, SqlDialect, Zone};
 use tokio::sync::oneshot;
 
 use super::{Fixture, PASSWORD, log_in};
@@ -112,12 +112,9 @@ async fn a_table_that_cannot_get_the_key_refuses_the_load() {
         assert_eq!(db.sql(STATUSES).await, ["old"]);
     }
 
-    let db =
-        Fixture::open_at(tempfile::tempdir().unwrap(), SqlSettings::default(), ClusterLevel::PREVIOUS).await;
+    let db = Fixture::open(tempfile::tempdir().unwrap(), SqlSettings::default()).await;
     db.sql("CREATE DATABASE d KEEP 36500").await;
     db.loads(&[CREATE, EARLIER]).await;
-    check(&db, &db.root, "not finalized").await;
-    db.node.mnode().raise_level_if_alone().await.unwrap();
     db.sql(&format!("CREATE USER u PASS '{PASSWORD}'")).await;
     db.sql("GRANT WRITE ON d.* TO u").await;
     check(&db, &log_in(&db.engine, "u", PASSWORD).await, "READ").await;

@@ -45,7 +45,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::util::display::array_value_to_string;
-use model::{ClusterLevel, Origin, Result, SqlDialect, Zone};
+use model::{Origin, Result, SqlDialect, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -92,10 +92,6 @@ impl Fixture {
     }
 
     async fn open(dir: tempfile::TempDir, settings: SqlSettings) -> Self {
-        Self::open_at(dir, settings, ClusterLevel::NEWEST).await
-    }
-
-    async fn open_at(dir: tempfile::TempDir, settings: SqlSettings, level: ClusterLevel) -> Self {
         let limits = Limits {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
@@ -113,9 +109,7 @@ impl Fixture {
         )
         .await
         .unwrap();
-        if level == ClusterLevel::NEWEST {
-            node.mnode().raise_level_if_alone().await.unwrap();
-        }
+        node.mnode().raise_level_if_alone().await.unwrap();
         let router = Arc::new(RecordingRouter::new(node.components(String::new()).router));
         let engine = Engine::with_settings(
             Components { router: router.clone(), ..node.components(String::new()) },

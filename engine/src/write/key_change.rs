@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use model::{
-    Code, ColumnDef, DataType, DatabaseInfo, Error, ErrorReason, Feature, HIDDEN_KEY, Result, TableInfo,
-    TableKind, TableSchema, Zone, quote_name,
+    Code, ColumnDef, DataType, DatabaseInfo, Error, ErrorReason, HIDDEN_KEY, Result, TableInfo, TableKind,
+    TableSchema, Zone, quote_name,
 };
 use query::insert::NormalRows;
 use query::parser::MAY_GET_KEY_COMMENT;
@@ -35,8 +35,6 @@ impl Engine {
         };
         if !table.may_get_key() {
             Some("an earlier release created it")
-        } else if !metadata.level().has(Feature::HiddenKeys) {
-            Some("the upgrade of the cluster is not finalized")
         } else if self.require_read(session, &database.name).is_err() {
             Some("you lack the READ privilege")
         } else if database.options.table_keeps.of_table(None, &table.rows.table, uid).is_some() {

@@ -104,15 +104,6 @@ fn a_function_that_other_nodes_lack_runs_over_plain_scans() {
 }
 
 #[test]
-fn the_previous_release_converts_no_text_to_an_instant() {
-    let store = meters(Layout::Remote).standard();
-    *store.cluster().state.withheld.lock().unwrap() = vec!["zone_argument"];
-    assert!(!runs_in_stages(&store, "SELECT max(s::timestamptz) FROM m"));
-    assert!(!runs_in_stages(&store, "SELECT v FROM m WHERE s::timestamptz > ts"));
-    assert!(runs_in_stages(&store, "SELECT max(ts::date::timestamptz) FROM m"));
-}
-
-#[test]
 fn a_node_with_another_plan_encoding_is_read_by_plain_scans() {
     for layout in [Layout::Mixed, Layout::Remote] {
         let (store, sql) = (meters(layout), "SELECT MAX(v) FROM m");

@@ -1,13 +1,11 @@
-//! Grants on tables wait for the upgrade, and survive a failover.
-
-use client::Code;
+//! Grants on tables survive a failover.
 
 use super::column;
 use super::http::rest;
-use crate::support::{Cluster, query, sql_refusal, wait_for};
+use crate::support::{Cluster, query, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn table_grants_wait_for_the_upgrade_and_survive_a_failover() {
+async fn table_grants_survive_a_failover() {
     let mut cluster = Cluster::start_at_previous_level().await;
     let leader = cluster.leader(1).await;
     let follower = leader % 3 + 1;
@@ -15,8 +13,6 @@ async fn table_grants_wait_for_the_upgrade_and_survive_a_failover() {
     query(&connection, "CREATE DATABASE d VGROUPS 1 REPLICA 3").await;
     query(&connection, "CREATE STABLE d.m (ts TIMESTAMP, v INT) TAGS (g INT)").await;
     let grant = "GRANT READ ON d.m WITH g IN (1, CURRENT_USER) TO PUBLIC";
-    assert_eq!(sql_refusal(&connection, grant).await, Some(Code::UpgradeNotFinalized));
-    query(&connection, "FINALIZE UPGRADE").await;
     query(&connection, grant).await;
 
     cluster.kill(leader);

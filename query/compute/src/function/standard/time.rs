@@ -26,7 +26,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 /// `date_trunc` of an interval in a plan.
 pub(super) const INTERVAL_TRUNC: &str = "interval_trunc";
 /// Replaces the abbreviation of a zone with its offset.
-pub const ZONE_ARGUMENT: &str = "zone_argument";
+pub(super) const ZONE_ARGUMENT: &str = "zone_argument";
 
 pub(super) const INTERNAL: &[Definition] = &[
     Definition::new(INTERVAL_TRUNC, &[Text, Interval], Returns::Interval, truncate_intervals),
