@@ -7,7 +7,7 @@ use model::alert::{EVENTS_TOPIC, is_internal_topic};
 use model::integration::{Direction, Integration, SUCCESS_STATUSES, SecretJson, SinkType};
 use model::mqtt::{Filter, MESSAGES_TOPIC};
 use model::source::{self, Inbound};
-use model::{ClusterLevel, Code, Error, Feature, Result, secrets};
+use model::{Code, Error, Result, secrets};
 use query::ast::IntegrationSource;
 use serde_json::{Map, Value};
 
@@ -103,14 +103,6 @@ impl Definition {
 
     pub const fn direction(&self) -> Direction {
         if self.inbound().is_some() { Direction::Source } else { Direction::Sink }
-    }
-
-    /// Refuses what the previous release would misread, until the upgrade is finalized.
-    pub fn check_level(&self, level: ClusterLevel) -> Result<()> {
-        if self.configuration.get(CLIENT).is_some_and(|client| client.get(SUCCESS_STATUSES).is_some()) {
-            level.require(Feature::SuccessStatuses)?;
-        }
-        self.sink.check_level(level)
     }
 
     /// Checks what needs neither the catalog nor an executor, and returns the configuration as it is stored.

@@ -34,7 +34,6 @@ impl Integrations {
     ) -> BoxFuture<'a, Result<Orders>> {
         Box::pin(async move {
             require_executor(session)?;
-            let report = report.for_level(self.engine.metadata().level());
             tokio::select! {
                 biased;
                 orders = self.engine.mnode().executor_sync(report) => orders,

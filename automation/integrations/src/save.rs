@@ -253,7 +253,6 @@ impl Integrations {
         if stored.is_none() {
             self.engine.require_create_integration(session)?;
         }
-        definition.check_level(self.engine.metadata().level())?;
         let old = stored.map(configuration_of).transpose()?.unwrap_or_default();
         let kept_secrets = secrets::unmask(Code::IntegrationConfig, &mut definition.configuration, &old)?;
         if let Some(stored) = stored.filter(|stored| *stored.owner != *session.user)

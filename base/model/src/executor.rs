@@ -50,15 +50,6 @@ pub struct Report {
     pub is_leaving: bool,
 }
 
-impl Report {
-    /// Leaves out the types that a node at `level` may be unable to decode.
-    #[must_use]
-    pub fn for_level(mut self, level: crate::ClusterLevel) -> Self {
-        self.types.retain(|sink| sink.check_level(level).is_ok());
-        self
-    }
-}
-
 /// The queues and chains of one executor.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RuleReport {

@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster_level::{ClusterLevel, Feature};
 use crate::error::{Code, Error, Result};
 use crate::ids::VgroupId;
 use crate::mqtt::Filter;
@@ -201,12 +200,6 @@ impl SinkType {
             Error::with(Code::IntegrationConfig, format_args!("a source cannot have type={text:.64}"))
                 .hint(format!("use {}", Self::SOURCES.map(Self::name).join(" or ")))
         })
-    }
-
-    /// # Errors
-    /// [`Code::UpgradeNotFinalized`] if a node at `level` may be unable to decode this type.
-    pub fn check_level(self, level: ClusterLevel) -> Result<()> {
-        if self == Self::Email { level.require(Feature::MailSink) } else { Ok(()) }
     }
 
     /// As SQL and JSON spell it.

@@ -28,6 +28,7 @@ impl executor_server::Executor for ExecutorService {
             let release = Release::announced(body.release.clone(), body.supported_level);
             let report = Report { process: Process::separate(address, release), ..decode_body(body)? };
             let orders = self.0.integrations.executor_sync(&session, report).await?;
+            // An executor of 0.5.0 stops if no level follows.
             encode_body(&(orders, self.0.engine.metadata().level().number()))
         };
         reply(synced.await)

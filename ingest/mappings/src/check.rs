@@ -4,7 +4,7 @@ use engine::Engine;
 use mnode::{Database, KafkaMapping, MqttMapping};
 use model::source::{Inbound, Mapping, PayloadFormat};
 use model::template::{self, Piece};
-use model::{Code, Error, Feature, Result};
+use model::{Code, Error, Result};
 
 use crate::mapping::{definition_of, option_values, time_rules};
 
@@ -96,7 +96,6 @@ fn check(
         .map_err(|error| Error::with(code, error.message()).hint(error.help()))?;
     if let [.., Some(value)] = option_values(options) {
         check_update_tags(code, value, mapping)?;
-        engine.metadata().level().require(Feature::UpdateTags)?;
     }
     let Some(mapping) = mapping else { return Ok(()) };
     check_roles(code, database, &mapping.stable, &mapping.tags, &mapping.columns)?;

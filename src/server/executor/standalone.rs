@@ -14,7 +14,7 @@ use model::executor::{EXECUTOR_USER, Event, Orders, Report};
 use model::integration::IntegrationId;
 use model::rules::{CallId, Reply, Request};
 use model::source_pack::{Outcome, Pack, SessionCall, WalEpoch};
-use model::{ClusterLevel, Code, Error, Result, SharedLevel};
+use model::{Code, Error, Result};
 use rand::RngExt as _;
 use tokio::sync::Notify;
 use tool_common::Signals;
@@ -41,12 +41,7 @@ pub(in crate::server) async fn run(config: &Config, credentials: &Credentials) -
         super::with_service_id(&config.executor.settings, &format!("{:08x}", rand::rng().random::<u32>()));
     let http = metrics.as_ref().map(|metrics| format!(" http={}", metrics.address())).unwrap_or_default();
     let ready_line = format!("ready executor={}{http}", settings.service_id);
-    let host = Arc::new(RemoteHost {
-        connection,
-        level: SharedLevel::new(ClusterLevel::PREVIOUS),
-        synced: Notify::new(),
-        found_level_10: Notify::new(),
-    });
+    let host = Arc::new(RemoteHost { connection, synced: Notify::new() });
     let executor = Executor::start(Arc::<RemoteHost>::clone(&host), settings)?;
     let announce = async {
         host.synced.notified().await;
@@ -56,21 +51,14 @@ pub(in crate::server) async fn run(config: &Config, credentials: &Credentials) -
         tracing::info!("{ready_line}");
         std::future::pending::<()>().await;
     };
-    let outcome = tokio::select! {
-        () = signals.next() => Ok(()),
-        // The server would go on assigning work to an executor that cannot run it.
-        () = host.found_level_10.notified() => Err(at_level_10()),
-        _ = futures::future::join(announce, OptionFuture::from(metrics.map(MetricsListener::serve))) => Ok(()),
-    };
+    tokio::select! {
+        () = signals.next() => {}
+        _ = futures::future::join(announce, OptionFuture::from(metrics.map(MetricsListener::serve))) => {}
+    }
     tracing::info!("stopping");
     executor.stop().await;
     let _ = tokio::time::timeout(LOGOUT_TIMEOUT, host.connection.log_out()).await;
-    outcome
-}
-
-fn at_level_10() -> Error {
-    Error::text(Code::ClusterMismatch, "the servers run at level 10, and this release needs level 11")
-        .hint("run the release of the servers on this executor, or upgrade them first")
+    Ok(())
 }
 
 fn connect_options(config: &Config, credentials: &Credentials) -> Result<(ConnectionSettings, Renewable)> {
@@ -122,29 +110,14 @@ async fn connect(
 #[derive(Debug)]
 struct RemoteHost {
     connection: Connection,
-    /// From the last orders.
-    level: SharedLevel,
     /// Notified when the server has accepted a report.
     synced: Notify,
-    /// Notified when orders arrive without a level.
-    found_level_10: Notify,
 }
 
 #[async_trait]
 impl Host for RemoteHost {
     async fn sync(&self, report: Report) -> Result<Orders> {
-        let known = self.level.get();
-        let reply = self.connection.executor_sync(encode_body(&report.clone().for_level(known))?).await?;
-        let Ok((orders, level)) = decode_body::<(Orders, u32)>(&reply) else {
-            decode_body::<Orders>(&reply)?;
-            self.found_level_10.notify_one();
-            return Err(at_level_10());
-        };
-        if let Some(level) = ClusterLevel::from_number(level).filter(|level| *level > known) {
-            // The report may have lacked types that the server knows.
-            self.level.raise(level);
-            return self.sync(Report { wait_ms: 0, ..report }).await;
-        }
+        let orders = decode_body(&self.connection.executor_sync(encode_body(&report)?).await?)?;
         self.synced.notify_one();
         Ok(orders)
     }

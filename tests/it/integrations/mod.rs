@@ -10,7 +10,6 @@ mod email_sink;
 pub(crate) mod executors;
 #[cfg(target_os = "linux")]
 pub(crate) mod kafka_sink;
-mod level;
 mod lifecycle;
 #[cfg(target_os = "linux")]
 mod mqtt_sink;

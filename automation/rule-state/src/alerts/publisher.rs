@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::alert::HoldKind;
-use model::{Clock as _, Error, Feature, Precision, Result};
+use model::{Clock as _, Error, Precision, Result};
 
 use super::activity_events::ActivitySender;
 use super::backlog::{Backlog, waves};
@@ -85,7 +85,7 @@ impl Publisher {
 
     /// Takes late rows, whose alarms it stores once no more of them come.
     pub fn push_late(&mut self, ranges: LateRanges) {
-        if !ranges.0.is_empty() && self.rules.engine.metadata().level().has(Feature::LateAlarms) {
+        if !ranges.0.is_empty() {
             self.rechecks.add(ranges, now_ms(&self.rules));
         }
     }

@@ -6,7 +6,7 @@ use mnode::{DropTopicSpec, Executors, Metadata, TopicSpec};
 use model::alert::{ALERTS_MAX, Alert, Hours, TOPIC_PREFIX, name_of_topic};
 use model::integration::{Integration, IntegrationId};
 use model::rules::Severity;
-use model::{Code, Error, Feature, Result, Zone};
+use model::{Code, Error, Result, Zone};
 use query::ast::{AlertHours, CreateAlert};
 use routing::MetadataChange;
 use system_logs::ALARMS;
@@ -188,9 +188,6 @@ fn new_alert(
 ) -> Result<Alert> {
     let [clear_condition, column] =
         [&create.clear_condition, &create.column].map(|it| it.clone().map(|(text, _)| text));
-    if clear_condition.is_some() || column.is_some() {
-        metadata.level().require(Feature::AlertClauses)?;
-    }
     let texts = [&create.condition, &clear_condition, &create.tag_filter];
     if texts.into_iter().flatten().any(|text| text.len() > CONDITION_BYTES_MAX) {
         let text = format!("the condition of an alert has at most {CONDITION_BYTES_MAX} bytes");
