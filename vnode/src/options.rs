@@ -40,9 +40,6 @@ pub struct VnodeOptions {
 pub trait ReaderSource: Send + Sync + fmt::Debug {
     /// Those that read `vgroup`. Does no I/O.
     fn readers(&self, vgroup: VgroupId) -> Vec<ServiceReader>;
-
-    /// The cluster level. Does no I/O.
-    fn level(&self) -> model::ClusterLevel;
 }
 
 /// Confirms what a deletion rests on. A node's own copy of the options, and its replica's keep version, can be outdated.

@@ -45,8 +45,8 @@ pub enum ServiceReader {
         child: Option<TableUid>,
         /// The offset in its last checkpoint.
         from: Version,
-        /// `None` at level 11, where expiry does not wait.
-        wait: Option<crate::horizon::ExpiryWait>,
+        /// How expiry waits for it.
+        wait: crate::horizon::ExpiryWait,
     },
     /// An alert.
     Alert {

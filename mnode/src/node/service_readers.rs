@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{ClusterLevel, Result, ServiceReader, TopicId, VgroupId};
+use model::{Result, ServiceReader, TopicId, VgroupId};
 use parking_lot::RwLock;
 
 use super::Mnode;
@@ -22,12 +22,6 @@ impl ServiceReaders {
     #[must_use]
     pub fn of(&self, vgroup: VgroupId) -> Vec<ServiceReader> {
         self.0.read().state.service_readers(vgroup)
-    }
-
-    /// The cluster level.
-    #[must_use]
-    pub fn level(&self) -> ClusterLevel {
-        self.0.read().state.level()
     }
 }
 

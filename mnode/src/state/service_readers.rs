@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use model::alert::name_of_topic;
 use model::integration::StartOffset;
-use model::{DatabaseInfo, Feature, ServiceReader, Version, VgroupId};
+use model::{DatabaseInfo, ServiceReader, Version, VgroupId};
 
 use super::MnodeState;
 use super::alerts::is_query_alert;
@@ -20,7 +20,7 @@ impl MnodeState {
         let mut readers = Vec::from_iter(streams.filter_map(|stream| {
             let from = resume_point(&stream.progress.offsets, layout, vgroup)?;
             let (relation, child) = (stream.source_relation(), stream.source_child());
-            let wait = self.level().has(Feature::StreamHorizons).then(|| stream.expiry_wait());
+            let wait = stream.expiry_wait();
             Some(ServiceReader::Stream { id: stream.id.0, relation, child, from, wait })
         }));
         let alerts = self.catalog.topics_of(layout.id).filter(|topic| name_of_topic(&topic.name).is_some());

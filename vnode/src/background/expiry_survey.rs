@@ -121,7 +121,7 @@ impl Surveyor {
             return Vec::new();
         }
         let wait = |reader| match reader {
-            ServiceReader::Stream { relation, wait: Some(wait), .. } => {
+            ServiceReader::Stream { relation, wait, .. } => {
                 (wait.is_running || waits_for == WaitsFor::AllStreams).then_some((relation, wait))
             }
             _ => None,

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Feature, Result, Version};
+use model::{Result, Version};
 use parking_lot::Mutex;
 
 use crate::blocking::blocking;
@@ -165,9 +165,7 @@ impl TailSearch {
         let Ok(_turn) = tokio::time::timeout(TURN_WAIT, replica.space.searching.lock()).await else {
             return Ok(());
         };
-        if replica.services.source.as_ref().is_none_or(|source| source.level().has(Feature::AllTails)) {
-            replica.state.write().tails.is_complete = true;
-        }
+        replica.state.write().tails.is_complete = true;
         // In this order, because a deletion in between only raises the row.
         let first = replica.group.log().first_version();
         let found = find_row(replica, tracker, RowSearch::First).await;

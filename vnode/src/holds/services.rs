@@ -15,8 +15,6 @@ use crate::state::{Feed, Subject, VnodeState};
 pub(crate) struct Service {
     pub(crate) holder: WalHolder,
     pub(crate) subject: Subject,
-    /// Its name in a logged pass.
-    pub(crate) interest: Interest,
     /// Where it resumes.
     pub(crate) from: Version,
     /// Whether it has lost no message.
@@ -53,7 +51,6 @@ pub(crate) fn services(replica: &Replica) -> Vec<Service> {
         Some(Service {
             holder,
             subject,
-            interest,
             from,
             is_intact: passed >= state.intact_from(subject, first),
             unread_from,

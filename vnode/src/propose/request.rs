@@ -217,7 +217,7 @@ pub enum TableDdl {
     Replace(Protobuf<ReplaceTable>),
 }
 
-/// A normal table that takes the place of a claimed one. It needs [`model::Feature::HiddenKeys`].
+/// A normal table that takes the place of a claimed one.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplaceTable {
     /// The name of both.

@@ -1,6 +1,7 @@
 //! The WAL is kept for the services that the metadata lists.
 
-use model::{ClusterLevel, ServiceReader, Version, WalHolder};
+use model::horizon::ExpiryWait;
+use model::{ServiceReader, Version, WalHolder};
 use parking_lot::Mutex;
 
 use super::lag::{commit, foreign, with_two_stables};
@@ -12,15 +13,11 @@ use crate::holds::services;
 const MINUTE_NS: i64 = 60_000_000_000;
 
 #[derive(Debug)]
-struct Listed(Mutex<Vec<ServiceReader>>, ClusterLevel);
+struct Listed(Mutex<Vec<ServiceReader>>);
 
 impl ReaderSource for Listed {
     fn readers(&self, _: VgroupId) -> Vec<ServiceReader> {
         self.0.lock().clone()
-    }
-
-    fn level(&self) -> ClusterLevel {
-        self.1
     }
 }
 
@@ -34,11 +31,7 @@ struct Fixture {
 impl Fixture {
     /// Also returns the end of the new WAL.
     async fn start() -> (Self, Arc<Vnode>, Version) {
-        Self::start_at(ClusterLevel::NEWEST).await
-    }
-
-    async fn start_at(level: ClusterLevel) -> (Self, Arc<Vnode>, Version) {
-        let listed = Arc::new(Listed(Mutex::default(), level));
+        let listed = Arc::new(Listed(Mutex::default()));
         let fixture = Self { dir: tempfile::tempdir().unwrap(), time: clock(), listed };
         let vnode = fixture.open().await;
         with_two_stables(&vnode).await;
@@ -73,7 +66,13 @@ impl Fixture {
 }
 
 const fn stream(from: Version) -> ServiceReader {
-    ServiceReader::Stream { id: 1, relation: METER, child: None, from, wait: None }
+    ServiceReader::Stream {
+        id: 1,
+        relation: METER,
+        child: None,
+        from,
+        wait: ExpiryWait { hold: None, is_running: true, since_ns: 0 },
+    }
 }
 
 fn group(start: Version) -> ServiceReader {
@@ -137,23 +136,21 @@ async fn a_stream_keeps_its_records_and_misses_nothing_in_the_others_after_a_res
 }
 
 #[tokio::test]
-async fn an_idle_vnode_logs_a_passed_range_once_at_level_11_and_never_later() {
-    for (level, records) in [(ClusterLevel::PREVIOUS, 1), (ClusterLevel::NEWEST, 0)] {
-        let (fixture, vnode, from) = Fixture::start_at(level).await;
-        fixture.list(vec![stream(from)]);
-        let written = vnode.write(foreign(1)).await.unwrap().version;
-        for _ in 0..4 {
-            fixture.age(&vnode).await;
-        }
-        assert!(vnode.positions().retained > written);
-        assert_eq!(vnode.positions().end().0 - written.next().0, records);
-        write(&vnode, 1).await;
-        assert!(!read(&vnode, from).await.lost);
-        let vnode = fixture.reopen(vnode).await;
-        assert!(!read(&vnode, from).await.lost, "the result outlives a restart");
-        assert_eq!(vnode.replica.state.read().tails.feeds.is_empty(), level == ClusterLevel::PREVIOUS);
-        vnode.close().await.unwrap();
+async fn an_idle_vnode_logs_nothing_for_a_stream_without_changes() {
+    let (fixture, vnode, from) = Fixture::start().await;
+    fixture.list(vec![stream(from)]);
+    let written = vnode.write(foreign(1)).await.unwrap().version;
+    for _ in 0..4 {
+        fixture.age(&vnode).await;
     }
+    assert!(vnode.positions().retained > written);
+    assert_eq!(vnode.positions().end(), written.next());
+    write(&vnode, 1).await;
+    assert!(!read(&vnode, from).await.lost);
+    let vnode = fixture.reopen(vnode).await;
+    assert!(!read(&vnode, from).await.lost, "the result outlives a restart");
+    assert!(!vnode.replica.state.read().tails.feeds.is_empty());
+    vnode.close().await.unwrap();
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tells the vnodes which services read them, from this node's replica of the metadata.
 
 use mnode::{Mnode, ServiceReaders};
-use model::{ClusterLevel, ServiceReader, VgroupId};
+use model::{ServiceReader, VgroupId};
 use parking_lot::RwLock;
 use vnode::ReaderSource;
 
@@ -19,9 +19,5 @@ impl MetadataReaders {
 impl ReaderSource for MetadataReaders {
     fn readers(&self, vgroup: VgroupId) -> Vec<ServiceReader> {
         self.0.read().as_ref().map_or_else(Vec::new, |readers| readers.of(vgroup))
-    }
-
-    fn level(&self) -> ClusterLevel {
-        self.0.read().as_ref().map_or(ClusterLevel::PREVIOUS, ServiceReaders::level)
     }
 }

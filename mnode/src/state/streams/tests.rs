@@ -170,7 +170,7 @@ fn a_change_of_keep_voids_the_expiry_hold_even_if_it_is_taken_back() {
         run(state, Command::AlterDatabase { by: ROOT.into(), name: "d".into(), changes: vec![change] })
             .unwrap();
         match state.service_readers(VgroupId(2))[..] {
-            [model::ServiceReader::Stream { wait: Some(wait), .. }] => wait.hold,
+            [model::ServiceReader::Stream { wait, .. }] => wait.hold,
             _ => panic!("expiry does not wait"),
         }
     };
@@ -187,8 +187,8 @@ fn a_stream_holds_the_wal_from_its_checkpoint_until_it_is_dropped() {
     let (id, relation) = state.streams().map(|stream| (stream.id, stream.source_uid)).next().unwrap();
     run(state, checkpoint(id, 0, 7)).unwrap();
     change(state, StreamChange::Pause { id }).unwrap();
-    let reader =
-        model::ServiceReader::Stream { id: id.0, relation, child: None, from: Version(7), wait: None };
+    let wait = state.streams().next().unwrap().expiry_wait();
+    let reader = model::ServiceReader::Stream { id: id.0, relation, child: None, from: Version(7), wait };
     assert_eq!(state.service_readers(VgroupId(2)), [reader]);
     change(state, StreamChange::Drop { id }).unwrap();
     assert!(state.service_readers(VgroupId(2)).is_empty());
