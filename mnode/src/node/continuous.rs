@@ -10,7 +10,7 @@ impl Mnode {
     /// CREATE or DROP CONTINUOUS QUERY.
     ///
     /// # Errors
-    /// 0x0303; 0x7190 exists with another text; 0x7191 limit; 0x6F35 before cluster level 12.
+    /// 0x0303; 0x7190 exists with another text; 0x7191 limit.
     #[inline(never)]
     pub fn change_continuous<'a>(
         &'a self,

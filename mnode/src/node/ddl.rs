@@ -342,7 +342,7 @@ impl Mnode {
     /// GRANT or REVOKE on tables.
     ///
     /// # Errors
-    /// As [`grant`](Self::grant); 0x6F90 to 0x6F92 for a grant that is not allowed; 0x6F35 before cluster level 12.
+    /// As [`grant`](Self::grant); 0x6F90 to 0x6F92 for a grant that is not allowed.
     #[inline(never)]
     pub fn change_table_grants<'a>(
         &'a self,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::cold::ColdCollect as _;
-use model::{ConsumerId, Epoch, Feature, Result, TopicId, VgroupId};
+use model::{ConsumerId, Epoch, Result, TopicId, VgroupId};
 
 use super::command::Rebalance;
 use super::group::{GroupKey, Owner, Pending, Settled};
@@ -92,8 +92,7 @@ impl MnodeState {
         let Some(pending) = &group.pending else { return Vec::new() };
         let change = |&vgroup: &VgroupId| {
             let owner = pending.next.owners.get(&vgroup).copied().flatten();
-            let start =
-                self.group_start(group, vgroup, owner).filter(|_| self.level().has(Feature::GroupStarts));
+            let start = self.group_start(group, vgroup, owner);
             (
                 vgroup,
                 OwnerChange {

@@ -6,7 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Code, DatabaseId, Error, Feature, Result};
+use model::{Code, DatabaseId, Error, Result};
 
 use super::{Event, MnodeState};
 use crate::spec::Access;
@@ -119,7 +119,6 @@ impl MnodeState {
     }
 
     pub(super) fn check_continuous(&self, by: &str, change: &ContinuousChange) -> Result<()> {
-        self.level().require(Feature::ContinuousQueries)?;
         match change {
             ContinuousChange::Create { database, name, text } => {
                 let found = self.privileges(by).database(database)?;

@@ -102,10 +102,3 @@ fn statuses_are_stored_without_a_metadata_version_and_go_with_their_database() {
     assert_eq!(db.texts(), ["e"]);
     assert_eq!(*db.0.continuous_statuses(), BTreeMap::from([(ids[1], status)]));
 }
-
-#[test]
-fn the_previous_level_refuses_them() {
-    let mut db = Db::new();
-    db.0.cluster.level = Some(model::ClusterLevel::PREVIOUS);
-    assert_eq!(db.create(ROOT, "d", "q", "a"), Err(Code::UpgradeNotFinalized));
-}

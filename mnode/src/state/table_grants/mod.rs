@@ -1,7 +1,7 @@
 //! GRANT and REVOKE of READ on tables.
 
 use model::grant::{GrantObject, TableGrant, TagCondition};
-use model::{Code, DatabaseId, Error, Feature, Result, StableInfo, TableUid, is_server_database, quote_name};
+use model::{Code, DatabaseId, Error, Result, StableInfo, TableUid, is_server_database, quote_name};
 
 use super::{Database, Event, MnodeState};
 
@@ -33,7 +33,6 @@ pub enum TableGrantAction {
 
 impl MnodeState {
     pub(super) fn check_table_grant(&self, by: &str, change: &TableGrantChange) -> Result<()> {
-        self.level().require(Feature::TableGrants)?;
         let (TableGrantAction::Grant { grantee, .. } | TableGrantAction::Revoke { grantee, .. }) =
             &change.action
         else {

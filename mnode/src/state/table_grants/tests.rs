@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::grant::{Comparison, Constant, Operand};
-use model::{ClusterLevel, DataType, DatabaseOptions, SqlDialect, Version};
+use model::{DataType, DatabaseOptions, SqlDialect, Version};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -23,10 +23,9 @@ struct Server {
 }
 
 impl Server {
-    fn at(level: ClusterLevel) -> Self {
+    fn new() -> Self {
         let mut server = Self { state: MnodeState::default(), tables: BTreeMap::new() };
         server.run(Command::Bootstrap { root_hash: "h".into() }).unwrap();
-        server.run(Command::Cluster(ClusterCommand::RaiseLevel { level })).unwrap();
         USERS.into_iter().for_each(|user| server.create_user(user));
         DATABASES.into_iter().for_each(|database| server.create_database(database));
         server
@@ -248,7 +247,7 @@ fn step(random: &mut StdRng, server: &mut Server, model: &mut Model) {
 #[test]
 fn grants_follow_the_model() {
     for seed in 0..30 {
-        let (mut server, mut model) = (Server::at(ClusterLevel::NEWEST), Model::default());
+        let (mut server, mut model) = (Server::new(), Model::default());
         let mut random = StdRng::seed_from_u64(seed);
         for number in 0..150 {
             step(&mut random, &mut server, &mut model);
@@ -258,15 +257,8 @@ fn grants_follow_the_model() {
 }
 
 #[test]
-fn the_previous_level_refuses_them() {
-    let mut server = Server::at(ClusterLevel::PREVIOUS);
-    assert_eq!(server.grant((None, "d", Some("s")), None), Err(Code::UpgradeNotFinalized));
-    Snapshot { checkpoint: raft::Checkpoint::default(), state: server.state }.check_level().unwrap();
-}
-
-#[test]
 fn a_grantee_has_at_most_100_grants_and_can_still_replace_one() {
-    let mut server = Server::at(ClusterLevel::NEWEST);
+    let mut server = Server::new();
     let names = Vec::from_iter((0..101).map(|number| format!("t{number}")));
     for grantee in [Some("ann"), None] {
         for name in &names[..100] {
@@ -280,7 +272,7 @@ fn a_grantee_has_at_most_100_grants_and_can_still_replace_one() {
 
 #[test]
 fn the_largest_condition_survives_a_snapshot() {
-    let mut server = Server::at(ClusterLevel::NEWEST);
+    let mut server = Server::new();
     let text = |bytes: usize| Some(Constant::Text("x".repeat(bytes - "`g` = ''".len())));
     server.grant((None, "e", None), text(2_000)).unwrap();
     assert_eq!(server.grant((None, "e", None), text(2_001)), Err(Code::GrantLimit));
@@ -298,7 +290,7 @@ fn the_largest_condition_survives_a_snapshot() {
 
 #[test]
 fn snapshots_of_the_metadata_share_unchanged_users_and_have_no_hashes() {
-    let mut server = Server::at(ClusterLevel::NEWEST);
+    let mut server = Server::new();
     let before = Metadata::of(&server.state);
     server.create_user("eve");
     let after = Metadata::of(&server.state);

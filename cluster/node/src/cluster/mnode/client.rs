@@ -163,9 +163,6 @@ impl MnodeClient for ClusterMnode {
     }
 
     fn abandon(&self, consumer: ConsumerId) -> BoxFuture<'_, Result<()>> {
-        if !self.peers.metadata().level().has(model::Feature::GroupStarts) {
-            return self.unsubscribe(consumer);
-        }
         Box::pin(async move { self.change(Request::Abandon(Protobuf(Abandon { consumer }))).await })
     }
 
@@ -276,11 +273,8 @@ impl MnodeClient for ClusterMnode {
 
     fn streams(&self) -> BoxFuture<'_, Result<Vec<Stream>>> {
         Box::pin(async move {
-            if self.peers.metadata().level().has(model::Feature::StreamHorizons) {
-                let streams: Vec<Protobuf<Stream>> = self.call(Request::StoredStreams).await?;
-                return Ok(streams.into_iter().map(|stream| stream.0).collect());
-            }
-            self.accept(Reply::<Vec<Stream>>::decode(&self.send(None, Request::Streams).await?)?).await
+            let streams: Vec<Protobuf<Stream>> = self.call(Request::StoredStreams).await?;
+            Ok(streams.into_iter().map(|stream| stream.0).collect())
         })
     }
 

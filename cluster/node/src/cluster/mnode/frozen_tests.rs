@@ -5,7 +5,6 @@ use mnode::{
     ChangeId, ConsumerAssignment, ConsumerRow, DatabaseSpec, Executors, HeartbeatReply, SubscriptionRow,
 };
 use model::executor::Orders;
-use model::stream::{FinalWindows, FutureRows, Stream};
 use model::{DatabaseChange, DatabaseOptions, Result, Version};
 use routing::MetadataChange;
 
@@ -26,9 +25,7 @@ fn calls_of_the_mnode_are_frozen() {
         .postcard::<Vec<SubscriptionRow>>("reply to Subscriptions")
         .postcard::<Orders>("reply to ExecutorSync")
         .postcard::<Executors>("reply to Executors")
-        .postcard::<Vec<Stream>>("reply to Streams")
         .postcard::<Option<model::Release>>("release of an executor")
-        .postcard::<(FutureRows, FinalWindows)>("rest of a stream's progress")
         .assert_frozen("mnode-calls");
 }
 

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use mnode::{AlertOffsets, ChangeId, ConsumerSpec, Executors, Heartbeat, MqttSessionBatch, OwnerCommit};
 use model::executor::{Check, Report};
 use model::integration::IntegrationId;
-use model::stream::{FinalWindows, FutureRows, Stream};
 use model::{ConsumerId, Epoch, Origin, Release, Result, TopicId, Version, VgroupId};
 use routing::{MetadataChange, WatchMode};
 use serde::{Deserialize, Serialize};
@@ -35,13 +34,14 @@ pub(super) enum Request {
     ExecutorSync(Report),
     CheckIntegration { id: IntegrationId, check: Check },
     Executors,
+    // Sent only below level 12. It keeps the numbers of the later variants.
     Streams,
     ChangeMqttSessions(MqttSessionBatch),
     // From the leader to any replica, which answers once it has this version.
     AwaitMqttSessions(Version),
     CheckpointAlerts(BTreeMap<TopicId, AlertOffsets>),
     Abandon(Protobuf<Abandon>),
-    // As `Streams`, but the reply has each stream as a Protocol Buffers message, with all its fields.
+    // The reply has each stream as a Protocol Buffers message, with all its fields.
     StoredStreams,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct Reply<T> {
     pub result: Result<T>,
 }
 
-// Postcard skips an executor's release, and a stream's future rows and final windows. They follow the end of the message.
+// Postcard skips an executor's release. It follows the end of the message.
 
 impl Request {
     pub fn encode(&self, id: Option<ChangeId>) -> Result<Bytes> {
@@ -98,21 +98,6 @@ impl Reply<Executors> {
         let (mut reply, releases): (Self, Vec<Option<Release>>) = decode_with_trailer(bytes)?;
         for (row, release) in reply.result.iter_mut().flat_map(|listed| &mut listed.executors).zip(releases) {
             row.process.release = release.unwrap_or_default();
-        }
-        Ok(reply)
-    }
-}
-
-impl Reply<Vec<Stream>> {
-    pub fn encode(&self) -> Result<Bytes> {
-        let progress = self.result.iter().flatten().map(|stream| &stream.progress);
-        encode(&(self, Vec::from_iter(progress.map(|of| (&of.future, &of.finals)))))
-    }
-
-    pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let (mut reply, trailer): (Self, Vec<(FutureRows, FinalWindows)>) = decode_with_trailer(bytes)?;
-        for (stream, fields) in reply.result.iter_mut().flatten().zip(trailer) {
-            (stream.progress.future, stream.progress.finals) = fields;
         }
         Ok(reply)
     }

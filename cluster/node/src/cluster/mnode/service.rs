@@ -109,7 +109,7 @@ impl MnodeService {
                     self.peers.catalog_cache().await_mqtt_sessions(version).await.map(|()| Bytes::new())
                 }
                 Request::CheckpointAlerts(offsets) => self.reply(mnode.checkpoint_alerts(offsets).await),
-                Request::Streams => self.reply_of(mnode.streams().await)?.encode(),
+                Request::Streams => Err(malformed("the call Streams of level 11")),
                 Request::StoredStreams => {
                     self.reply(mnode.streams().await.map(|all| Vec::from_iter(all.into_iter().map(Protobuf))))
                 }

@@ -6,8 +6,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use model::tag_digest::DigestRequest;
 use model::{
-    Code, DnodeId, Error, Feature, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold,
-    Version,
+    Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
 };
 use query::distributed::{check_table_list_request, encode_table_list_request};
 use query::source::{TableListRequest, TimeRange};
@@ -80,10 +79,6 @@ impl ClusterVnode {
             outcome
         };
         self.peers.on_leader(self.vgroup.0, attempt).await
-    }
-
-    fn has_loss_calls(&self) -> bool {
-        self.peers.metadata().level().has(Feature::LossCalls)
     }
 
     /// Gives up early on a request for an error hint or a system table, which must work while a vgroup has no leader.
@@ -214,7 +209,6 @@ impl VnodeClient for ClusterVnode {
 
     fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            self.peers.metadata().level().require(Feature::TagDigests)?;
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     return self.vnodes.client(self.vgroup)?.children_by_digest(request).await;
@@ -233,7 +227,6 @@ impl VnodeClient for ClusterVnode {
         request: &'a vnode::MatchRequest,
     ) -> BoxFuture<'a, Result<vnode::Matches>> {
         Box::pin(async move {
-            self.peers.metadata().level().require(Feature::TableGrants)?;
             let call = || Ok(Call::MatchingChildren(Protobuf(request.clone())));
             let local =
                 |vnode: Arc<LocalVnode>| async move { vnode.matching_children(request).await.map(Protobuf) };
@@ -343,14 +336,9 @@ impl VnodeClient for ClusterVnode {
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     self.vnodes.client(self.vgroup)?.intact_from(topic).await
-                } else if self.has_loss_calls() {
+                } else {
                     let call = Call::IntactFrom(Protobuf(IntactFromRequest { topic }));
                     self.call::<Protobuf<IntactFromReply>>(leader, &call).await.map(|reply| reply.0.offset)
-                } else {
-                    let call = Call::Offsets { group: String::new(), topics: vec![topic] };
-                    let offsets: Vec<GroupOffsets> = self.call(leader, &call).await?;
-                    let first = offsets.first().map(|offsets| offsets.log_first);
-                    first.ok_or_else(|| Error::internal("the reply lacks the offsets of a topic"))
                 }
             };
             self.peers.on_leader(self.vgroup.0, attempt).await
@@ -362,11 +350,9 @@ impl VnodeClient for ClusterVnode {
             let attempt = |leader| async move {
                 if leader == self.peers.id() {
                     self.vnodes.client(self.vgroup)?.drop_losses(names).await
-                } else if self.has_loss_calls() {
+                } else {
                     let call = Call::DropLosses(Protobuf(DropLossesRequest { names: names.to_vec() }));
                     self.call::<Protobuf<DropLosses>>(leader, &call).await.map(|reply| reply.0)
-                } else {
-                    Ok(DropLosses::default())
                 }
             };
             self.report(self.peers.on_leader(self.vgroup.0, attempt)).await
@@ -379,7 +365,6 @@ impl VnodeClient for ClusterVnode {
                 if leader == self.peers.id() {
                     return self.vnodes.client(self.vgroup)?.confirm_drop(losses).await;
                 }
-                self.peers.metadata().level().require(Feature::LossCalls)?;
                 let call = Call::ConfirmDrop(Protobuf(losses.clone()));
                 self.call::<Protobuf<ConfirmDropReply>>(leader, &call).await.map(|reply| reply.0.is_dropped)
             };

@@ -1,4 +1,4 @@
-//! The messages of the call that needs [`model::Feature::TagDigests`].
+//! The messages of the call that finds children by the digests of their tags.
 
 use model::TableUid;
 use stored_types::pb::calls as pb;

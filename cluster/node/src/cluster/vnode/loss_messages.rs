@@ -1,4 +1,4 @@
-//! The messages of the calls that need [`model::Feature::LossCalls`].
+//! The messages of the calls that ask which messages a reader has lost, or would lose.
 
 use model::{TopicId, Version};
 use stored_types::pb::calls as pb;
