@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use model::alert::{EVENTS_TOPIC, is_internal_topic};
-use model::integration::{Direction, Integration, SUCCESS_STATUSES, SecretJson, SinkType};
+use model::integration::{Direction, Integration, SecretJson, SinkType};
 use model::mqtt::{Filter, MESSAGES_TOPIC};
 use model::source::{self, Inbound};
 use model::{Code, Error, Result, secrets};

@@ -141,23 +141,22 @@ pub struct StreamProgress {
     pub ignored: Ignored,
     /// Records that RESUME STREAM IGNORE UNTREATED has skipped, and whose rows are yet to be counted.
     pub untreated: Vec<Untreated>,
-    /// The postcard form of this type is frozen, so a message that needs this value carries it separately.
+    /// The postcard form of this type is frozen, so only Protocol Buffers messages carry this value and the later ones.
     #[serde(skip)]
     pub future: FutureRows,
-    /// Stored and sent like `future`.
+    /// The windows that are final.
     #[serde(skip)]
     pub finals: FinalWindows,
-    /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset. It is stored and sent only
-    /// with [`Feature::StreamHorizons`](crate::Feature::StreamHorizons).
+    /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset.
     #[serde(skip)]
     pub small_drop: Option<i64>,
-    /// Stored and sent like `small_drop`. `None` until the stream has stored its first horizons.
+    /// `None` until the stream has stored its first horizons.
     #[serde(skip)]
     pub hold: Option<ExpiryHold>,
-    /// The latest stored horizon. Stored and sent like `small_drop`.
+    /// The latest stored horizon.
     #[serde(skip)]
     pub final_until: Option<i64>,
-    /// Whether the stream runs in spite of `last_error`. Stored and sent like `small_drop`.
+    /// Whether the stream runs in spite of `last_error`.
     #[serde(skip)]
     pub goes_on: bool,
 }

@@ -282,9 +282,9 @@ pub enum MetadataChange {
         topic: TopicId,
         definition_version: u32,
     },
-    /// Needs [`model::Feature::TableGrants`].
+    /// Changes the grants on tables.
     TableGrant(stored_types::Protobuf<mnode::TableGrantChange>),
-    /// Needs [`model::Feature::ContinuousQueries`].
+    /// Creates or drops a continuous query.
     Continuous(stored_types::Protobuf<mnode::ContinuousChange>),
 }
 

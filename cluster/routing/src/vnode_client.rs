@@ -64,11 +64,10 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The child tables that match a tag filter.
     fn select_children(&self, request: TableListRequest) -> BoxFuture<'_, Result<Vec<TableUid>>>;
 
-    /// The names of the children whose tags have certain digests. Its cost does not depend on the number of children. It
-    /// needs [`model::Feature::TagDigests`].
+    /// The names of the children whose tags have certain digests. Its cost does not depend on the number of children.
     fn children_by_digest<'a>(&'a self, request: &'a DigestRequest) -> BoxFuture<'a, Result<Vec<String>>>;
 
-    /// The children that match the condition of a grant. It needs [`model::Feature::TableGrants`].
+    /// The children that match the condition of a grant.
     fn matching_children<'a>(
         &'a self,
         request: &'a vnode::MatchRequest,

@@ -17,7 +17,7 @@ use crate::cluster::cut_off::{Dropped, Missed};
 use crate::cluster::mnode_slot::MnodeSlot;
 use crate::cluster::peers::Peers;
 use crate::cluster::wire::PeerHandler;
-use crate::cluster::wire::{Service, decode, encode};
+use crate::cluster::wire::{Service, decode, encode, malformed};
 use crate::local::mnode_client::LocalMnode;
 
 /// The leader's side of [`ClusterMnode`](super::ClusterMnode). Other replicas answer [`Code::NotLeader`].
