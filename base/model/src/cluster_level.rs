@@ -22,116 +22,30 @@ pub enum Feature {
 
     /// Stored text or a plan has one of the [`NEWER_NAMES`](crate::NEWER_NAMES).
     NewerNames,
-
-    /// The mnode tells a vgroup where a new group starts, and whether the start outlives the group's last member.
-    GroupStarts,
-
-    /// An alert has `CLEAR WHEN` or `NO DATA IN`, which the previous release would ignore.
-    AlertClauses,
-
-    /// An alert stores the alarms of late rows. The previous release would take one for its table's last alarm.
-    LateAlarms,
-
-    /// A vnode's checkpoint has tails for events and change feeds, so the leader no longer logs passes for them.
-    AllTails,
-
-    /// A node asks a vgroup's leader which messages retention has deleted, and which a DROP TABLE would.
-    LossCalls,
-
-    /// An integration, a check or an executor's report has the type `EMAIL`.
-    MailSink,
-
-    /// An HTTP integration has the key `successStatuses`, which the previous release would ignore.
-    SuccessStatuses,
-
-    /// A node asks a vgroup's leader for the children with some tags, so that writers share the table of a series.
-    TagDigests,
-
-    /// A database stores retention policies, whose durations the previous release would ignore.
-    RetentionPolicies,
-
-    /// A mapping has the option `updateTags`, which the previous release would ignore.
-    UpdateTags,
-
-    /// Streams store their horizons and read hidden rows, and expiry waits for them. Their checkpoints have new fields, so
-    /// the mnode sends streams as it stores them.
-    StreamHorizons,
-
-    /// A table is replaced by one with a hidden key, which the previous release would neither compute nor hide.
-    HiddenKeys,
-
-    /// A chain is marked with its [level](crate::rules::Chain::level). With this level, its TBEL scripts divide as in
-    /// ThingsBoard, response headers keep their case, and it gets nested values of rows as objects and arrays.
-    ChainLevels,
-
-    /// The stored text of a stream, view or alert has `CLOSED RIGHT`.
-    ClosedRight,
-
-    /// The mnode stores continuous queries, which the previous release would not run.
-    ContinuousQueries,
-
-    /// A stream stands for a materialized view, which the previous release could neither refresh nor drop.
-    MaterializedViews,
-
-    /// The mnode stores read grants on tables, and nodes send their conditions and the matching tables to each other.
-    TableGrants,
 }
 
 impl Feature {
     /// The first level that has it, and its name in an error.
     const fn definition(self) -> (u32, &'static str) {
         match self {
-            Self::NewerFields => (12, "storing a new kind of metadata"),
-
-            Self::NewerNames => (12, "a new function or rule node"),
-
-            Self::GroupStarts => (12, "storing a group's start at its assignment"),
-
-            Self::AlertClauses => (12, "an alert with CLEAR WHEN or NO DATA IN"),
-
-            Self::LateAlarms => (12, "storing the alarms of late rows"),
-
-            Self::AllTails => (12, "storing the tails of events and change feeds"),
-
-            Self::LossCalls => (12, "asking which messages a reader loses"),
-
-            Self::MailSink => (12, "an integration of type EMAIL"),
-
-            Self::SuccessStatuses => (12, "the key successStatuses"),
-
-            Self::TagDigests => (12, "finding a series by its tags"),
-
-            Self::RetentionPolicies => (12, "storing a retention policy"),
-
-            Self::UpdateTags => (12, "the option updateTags"),
-
-            Self::StreamHorizons => (12, "storing a stream's horizons"),
-
-            Self::HiddenKeys => (12, "a hidden key"),
-
-            Self::ChainLevels => (12, "marking a rule chain with its level"),
-
-            Self::ClosedRight => (12, "storing a query with CLOSED RIGHT"),
-
-            Self::ContinuousQueries => (12, "a continuous query"),
-
-            Self::MaterializedViews => (12, "a materialized view"),
-
-            Self::TableGrants => (12, "a grant on tables"),
+            Self::NewerFields => (13, "storing a new kind of metadata"),
+            Self::NewerNames => (13, "a new function or rule node"),
         }
     }
 }
 
 impl ClusterLevel {
-    /// The level of the previous release.
-    pub const PREVIOUS: Self = Self(11);
+    /// The first level that the mnode stored, that of release 0.4.0. Stored data can have it for ever.
+    pub const FIRST_STORED: Self = Self(11);
+    /// The level of the previous release, and the lowest at which this one runs.
+    pub const PREVIOUS: Self = Self(12);
     /// The level of this release.
-    pub const NEWEST: Self = Self(12);
+    pub const NEWEST: Self = Self(13);
 
-    /// The level with this number, if this release supports it.
+    /// The level with this number, if this release can read its data.
     #[must_use]
     pub fn from_number(number: u32) -> Option<Self> {
-        Some(Self(number)).filter(|level| (Self::PREVIOUS..=Self::NEWEST).contains(level))
+        Some(Self(number)).filter(|level| (Self::FIRST_STORED..=Self::NEWEST).contains(level))
     }
 
     /// Its number.
@@ -195,14 +109,15 @@ mod tests {
     fn a_feature_is_refused_by_name_until_its_level() {
         let error = ClusterLevel::PREVIOUS.require(Feature::NewerNames).unwrap_err();
         assert_eq!(error.code(), Code::UpgradeNotFinalized);
-        assert!(error.to_string().contains("rule node needs cluster level 12"), "{error}");
+        assert!(error.to_string().contains("rule node needs cluster level 13"), "{error}");
         ClusterLevel::NEWEST.require(Feature::NewerNames).unwrap();
     }
 
     #[test]
-    fn only_this_level_and_the_previous_one_are_supported() {
-        let supported = [10, 11, 12, 13].map(ClusterLevel::from_number);
-        assert_eq!(supported, [None, Some(ClusterLevel::PREVIOUS), Some(ClusterLevel::NEWEST), None]);
+    fn every_level_that_was_ever_stored_is_known() {
+        let known =
+            [10, 11, 12, 13, 14].map(|number| ClusterLevel::from_number(number).map(ClusterLevel::number));
+        assert_eq!(known, [None, Some(11), Some(12), Some(13), None]);
     }
 
     #[test]

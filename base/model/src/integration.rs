@@ -13,9 +13,6 @@ use crate::source::Inbound;
 /// The key of the template that replaces the envelope in the sinks that write to brokers.
 pub const PAYLOAD_TEMPLATE: &str = "payloadTemplate";
 
-/// The key of the statuses besides 2xx that an HTTP sink takes for a delivery.
-pub const SUCCESS_STATUSES: &str = "successStatuses";
-
 /// The prefix of an integration's consumer group.
 const GROUP_PREFIX: &str = "_ie.";
 

@@ -9,22 +9,10 @@ use crate::sql_dialect::SqlDialect;
 
 /// What this release adds. Tests fail for a name that is neither here nor in the previous release.
 pub const NEWER_NAMES: NewerNames = NewerNames {
-    tdengine_functions: &["consumption", "counter_event"],
-    standard_functions: &["consumption", "counter_event"],
-    plan_functions: &["window_shift"],
-    script_functions: &[
-        "Arrays.copyOfRange",
-        "Integer.toBinaryString",
-        "Integer.toHexString",
-        "Integer.toString",
-        "Long.toBinaryString",
-        "Long.toHexString",
-        "Long.toString",
-        "String.format",
-        "String.join",
-        "parseBinaryArrayToInt",
-        "parseByteToBinaryArray",
-    ],
+    tdengine_functions: &[],
+    standard_functions: &[],
+    plan_functions: &[],
+    script_functions: &[],
     node_types: &[],
 };
 

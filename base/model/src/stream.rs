@@ -144,7 +144,7 @@ pub struct StreamProgress {
     /// The postcard form of this type is frozen, so only Protocol Buffers messages carry this value and the later ones.
     #[serde(skip)]
     pub future: FutureRows,
-    /// The windows that are final.
+    /// What it has left undone because source rows had expired.
     #[serde(skip)]
     pub finals: FinalWindows,
     /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset.

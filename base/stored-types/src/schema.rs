@@ -16,8 +16,8 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use crate::invalid;
 
 const CURRENT: &str = include_str!(concat!(env!("OUT_DIR"), "/schema.txt"));
-/// The schema of release 0.4.0. It never changes.
-const PREVIOUS: &str = include_str!("../proto/format-11.txt");
+/// The schema of release 0.5.0. It never changes.
+const PREVIOUS: &str = include_str!("../proto/format-12.txt");
 
 static SCHEMA: LazyLock<Schema<'static>> = LazyLock::new(|| Schema::new(CURRENT, PREVIOUS));
 

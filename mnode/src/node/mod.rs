@@ -333,10 +333,10 @@ impl Mnode {
         Arc::clone(self.inner.machine.read().state.catalog())
     }
 
-    /// Whether a level has been logged. Until then, the other nodes may run at level 10.
+    /// See [`MnodeState::has_supported_level`].
     #[must_use]
-    pub fn has_stored_level(&self) -> bool {
-        self.inner.read(MnodeState::has_stored_level)
+    pub fn has_supported_level(&self) -> bool {
+        self.inner.read(MnodeState::has_supported_level)
     }
 
     /// Whether a database has this vgroup, or one that is being made or dropped.
@@ -414,6 +414,20 @@ impl Inner {
             self.read_barrier().await?;
             check()?;
         }
+        self.log_supported_level(term).await?;
+        self.log(term, command).await
+    }
+
+    /// Raises a missing or older level to the previous one, at which this release applies its own records.
+    async fn log_supported_level(&self, term: u64) -> Result<()> {
+        if !self.read(MnodeState::has_supported_level) {
+            let level = ClusterLevel::PREVIOUS;
+            self.log(term, &Command::Cluster(ClusterCommand::RaiseLevel { level })).await?;
+        }
+        Ok(())
+    }
+
+    async fn log(&self, term: u64, command: &Command) -> Result<Outcome> {
         let version = self.group.enqueue_in(term, self.proposal(command)?).await?.await?;
         let mut outcome = self.machine.write().take_outcome(version)?;
         outcome.refused.take().map_or(Ok(Outcome { term, ..outcome }), Err)
@@ -433,12 +447,9 @@ impl Inner {
 
     /// Logs what every state must have: a level, and the user `root`.
     async fn bootstrap(&self) -> Result<()> {
-        if !self.read(MnodeState::has_stored_level) {
-            let level = ClusterLevel::PREVIOUS;
-            // A full disk must not keep the node from starting. The next call tries again.
-            if let Err(error) = self.submit(&Command::Cluster(ClusterCommand::RaiseLevel { level })).await {
-                tracing::warn!(%error, "cannot log the cluster level");
-            }
+        // A full disk must not keep the node from starting. The next record tries again.
+        if let Err(error) = self.log_supported_level(self.lead()?).await {
+            tracing::warn!(%error, "cannot log the cluster level");
         }
         if self.read(|state| state.users().next().is_some()) {
             return Ok(());

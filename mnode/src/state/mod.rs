@@ -26,6 +26,7 @@ mod mqtt;
 mod mqtt_sessions;
 mod privileges;
 mod recover;
+mod replay;
 mod restore;
 mod rights;
 mod rules;

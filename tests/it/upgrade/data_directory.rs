@@ -1,8 +1,12 @@
 //! A directory of each format gives the recorded answers, accepts changes and survives restarts.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
 use std::time::Instant;
+
+use wal::{Disk, StdDisk};
 
 use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, verify};
 use crate::support::{PATIENCE, Server};
@@ -28,14 +32,30 @@ fn format_11_opens_with_all_its_data() {
 }
 
 #[test]
+fn metadata_of_format_11_is_replayed_at_its_level_and_then_raised() {
+    let mut server = Fixture::named("format-11").unpack();
+    let (disk, dir): (Arc<dyn Disk>, _) = (Arc::new(StdDisk), server.data_dir().join("mnode"));
+    let released = mnode::stored_state(&disk, &dir).unwrap().unwrap();
+    assert!(!released.has_supported_level());
+    // By this value, a stream knows that it has yet to store its first horizons.
+    let changes = BTreeSet::from_iter(released.streams().map(|stream| stream.keep_changed_ns));
+    assert_eq!(changes, [0].into());
+
+    server.reconfigure(&WITHOUT_EXECUTOR, None);
+    server.start_again();
+    server.kill();
+    assert_eq!(mnode::stored_state(&disk, &dir).unwrap().unwrap().level().number(), 13);
+}
+
+#[test]
 fn format_12_opens_with_all_its_data() {
     check_with(&Fixture::named("format-12"), &WITHOUT_EXECUTOR);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn format_11_starts_on_a_full_disk_and_is_finalized_later() {
-    let mut server = Fixture::named("format-11").unpack();
+fn format_12_starts_on_a_full_disk_and_is_finalized_later() {
+    let mut server = Fixture::named("format-12").unpack();
     server.reconfigure(&WITHOUT_EXECUTOR, None);
     server.limit_files(Some(0));
     server.start_again();
@@ -44,10 +64,10 @@ fn format_11_starts_on_a_full_disk_and_is_finalized_later() {
         let format = fs::read_to_string(server.data_dir().join("FORMAT")).unwrap();
         [level, format].map(|text| text.split_whitespace().last().unwrap().to_owned())
     };
-    assert_eq!(state(&server), ["11", "11"]);
+    assert_eq!(state(&server), ["12", "12"]);
     server.lift_file_limit();
     server.sql("FINALIZE UPGRADE");
-    assert_eq!(state(&server), ["12", "12"]);
+    assert_eq!(state(&server), ["13", "13"]);
 }
 
 #[test]
@@ -81,7 +101,7 @@ fn streams_of_format_9_continue_from_their_checkpoints() {
 }
 
 #[test]
-fn new_and_upgraded_directories_are_private_and_of_format_12() {
+fn new_and_upgraded_directories_are_private_and_of_format_13() {
     let mut upgraded = Fixture::named("format-1").unpack();
     fs::set_permissions(upgraded.data_dir(), fs::Permissions::from_mode(0o755)).unwrap();
     upgraded.start_again();
@@ -90,7 +110,7 @@ fn new_and_upgraded_directories_are_private_and_of_format_12() {
     assert!(new.terminate().success());
     for server in [upgraded, new] {
         let dir = server.data_dir();
-        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 12\n");
+        assert_eq!(fs::read_to_string(dir.join("FORMAT")).unwrap(), "tidemark data format 13\n");
         for name in [".", "mnode", "vnode", "mnode/mnode.snapshot", "vnode/2/checkpoint.redb"] {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }

@@ -16,7 +16,7 @@ use crate::support::{Server, connect, wait_for};
 
 const FORMAT_9: &str = "format-9-services";
 /// The fixtures that hold the state of services.
-const FIXTURES: [&str; 3] = [FORMAT_9, "format-10", "format-11"];
+const FIXTURES: [&str; 4] = [FORMAT_9, "format-10", "format-11", "format-12"];
 
 /// A server with a listener and an executor. With the fixture's service id, the executor need not wait for the session
 /// timeout of the one that was killed.
@@ -105,6 +105,13 @@ async fn a_stored_chain_keeps_its_level_until_it_is_imported_again() {
     session.run(&format!("CREATE OR REPLACE RULE CHAIN FROM JSON {}", literal(&file))).await;
     assert_eq!(session.column::<i32>(listed, "level").await, [12]);
     assert_eq!(session.column::<String>(listed, "id").await, [id]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_chains_of_format_12_keep_their_level() {
+    let server = start("format-12");
+    let levels = Session(connect(&server).await).column::<i32>("SHOW RULE CHAINS", "level").await;
+    assert!(levels.len() > 1 && levels.iter().all(|level| *level == 12), "{levels:?}");
 }
 
 #[test]

@@ -11,8 +11,8 @@ use tonic::metadata::MetadataMap;
 /// The newest level that the caller supports.
 const HEADER: &str = "x-tidemark-level";
 
-pub(super) fn add_to_request(headers: &mut HeaderMap) {
-    headers.insert(HEADER, ClusterLevel::NEWEST.number().into());
+pub(super) fn add_to_request(headers: &mut HeaderMap, supported: u32) {
+    headers.insert(HEADER, supported.into());
 }
 
 /// Refuses a caller that is too old for `level`. The version in its claim does not decide this: a node signs with its
@@ -49,8 +49,8 @@ mod tests {
             [ClusterLevel::PREVIOUS, ClusterLevel::NEWEST].map(|level| check_caller(&metadata, level).is_ok())
         };
         let (mut previous, mut current) = (HeaderMap::new(), HeaderMap::new());
-        previous.insert(HEADER, ClusterLevel::PREVIOUS.number().into());
-        add_to_request(&mut current);
+        add_to_request(&mut previous, ClusterLevel::PREVIOUS.number());
+        add_to_request(&mut current, ClusterLevel::NEWEST.number());
         assert_eq!(
             [HeaderMap::new(), previous, current].map(admitted),
             [[false; 2], [true, false], [true; 2]]

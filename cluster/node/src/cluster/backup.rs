@@ -96,13 +96,8 @@ impl ClusterSnapshots {
         let mut call = self.peers.stream(dnode, Service::Backup, request).await?;
         let answer = call.next().await.ok_or_else(|| malformed("no snapshot"))??;
         let (id, contents, level): (u64, SnapshotContents, Option<u32>) = decode(&answer)?;
-        // Only the level of the mnode counts. Release 0.4.0 gives level 10 for every vgroup.
-        let level = if group == MNODE_GROUP {
-            level.and_then(ClusterLevel::from_number)
-        } else {
-            Some(ClusterLevel::PREVIOUS)
-        };
-        let level = level.ok_or_else(|| malformed("the level of a snapshot"))?;
+        let level =
+            level.and_then(ClusterLevel::from_number).ok_or_else(|| malformed("the level of a snapshot"))?;
         let peers = Arc::clone(&self.peers);
         Ok(Arc::new(RemoteSnapshot { peers, dnode, id, contents, level, _call: Mutex::new(call) }))
     }

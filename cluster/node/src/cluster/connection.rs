@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use model::{Code, DnodeId, Error, Release, Result, SharedLevel, Version};
+use model::{ClusterLevel, Code, DnodeId, Error, Release, Result, SharedLevel, Version};
 use proto::MESSAGE_BYTES_MAX;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::{Request, Response};
@@ -57,7 +57,7 @@ pub(crate) struct PeerChannel {
 #[derive(Debug)]
 struct Signer {
     secret: ClusterSecret,
-    /// `None` signs as a release that supports only the level before [`model::ClusterLevel::PREVIOUS`].
+    /// `None` signs as a release that supports only [`VERSION_MIN`].
     level: Option<SharedLevel>,
     claim: Claim,
     origin: String,
@@ -85,9 +85,8 @@ impl tower::Service<http::Request<Body>> for PeerChannel {
         if let Ok(credentials) = self.signer.credentials() {
             request.headers_mut().insert(HEADER, credentials);
         }
-        if self.signer.level.is_some() {
-            announcement::add_to_request(request.headers_mut());
-        }
+        let supported = if self.signer.level.is_some() { ClusterLevel::NEWEST.number() } else { VERSION_MIN };
+        announcement::add_to_request(request.headers_mut(), supported);
         raft_body::attach(&mut request);
         if let Some(uri) = self.relayed.and_then(|lane| relay_uri(lane, request.uri())) {
             *request.uri_mut() = uri;
@@ -114,8 +113,8 @@ impl Connector {
         self.connect_at(Some(self.level.clone()), endpoint, claim)
     }
 
-    /// Makes a connection that only a node at level 10 admits.
-    pub fn connect_at_level_10(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
+    /// Makes a connection that only a node below the previous level admits.
+    pub fn connect_as_older_release(&self, endpoint: &str, claim: Claim) -> Result<Connection> {
         self.connect_at(None, endpoint, claim)
     }
 

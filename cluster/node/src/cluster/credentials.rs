@@ -218,7 +218,7 @@ mod tests {
 
     fn announced() -> MetadataMap {
         let mut headers = HeaderMap::new();
-        crate::cluster::announcement::add_to_request(&mut headers);
+        crate::cluster::announcement::add_to_request(&mut headers, ClusterLevel::NEWEST.number());
         MetadataMap::from_headers(headers)
     }
 
@@ -283,10 +283,10 @@ mod tests {
             guard.admit(&metadata).is_ok()
         };
         assert_eq!(
-            [9, 10, 11, 12, 13].map(|version| is_admitted(version, announced())),
+            [10, 11, 12, 13, 14].map(|version| is_admitted(version, announced())),
             [false, true, true, true, false]
         );
-        assert!(!is_admitted(10, MetadataMap::new()));
+        assert!(!is_admitted(11, MetadataMap::new()));
     }
 
     #[test]

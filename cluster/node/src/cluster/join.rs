@@ -131,34 +131,35 @@ pub(super) fn register<'a>(
     })
 }
 
-/// Fails if one of `endpoints` is a running node at level 10, which must not get what this release stores and sends.
+/// Fails if one of `endpoints` runs below the previous level, and so must not get what this release stores and sends.
 ///
-/// No reply of those releases tells the level, but a node admits a caller of release 0.3.0 only at that level.
-pub(super) async fn refuse_level_10(
+/// No reply tells the level, but only such a node admits a caller that is older than the previous release.
+pub(super) async fn refuse_older_level(
     connector: &Connector,
     cluster: Option<u64>,
     endpoints: &[String],
 ) -> Result<()> {
     let claim = Claim { cluster, from: None, to: None };
     let release = async |connection: Result<Connection>| connection?.release().await;
-    let is_at_level_10 = async |endpoint: &str| {
+    let has_older_level = async |endpoint: &str| {
         // A node counts each refusal, so one that cannot have that level gets no such call.
         let may_have_it = match release(connector.connect(endpoint, claim)).await {
             Ok(release) => !release.supports(ClusterLevel::NEWEST),
             Err(error) => error.code() == Code::ClusterMismatch,
         };
-        may_have_it && release(connector.connect_at_level_10(endpoint, claim)).await.is_ok()
+        may_have_it && release(connector.connect_as_older_release(endpoint, claim)).await.is_ok()
     };
     let calls =
-        Vec::from_iter(endpoints.iter().map(|endpoint| timeout(CALL_TIMEOUT, is_at_level_10(endpoint))));
+        Vec::from_iter(endpoints.iter().map(|endpoint| timeout(CALL_TIMEOUT, has_older_level(endpoint))));
     let Some((endpoint, _)) =
         endpoints.iter().zip(join_all(calls).await).find(|(_, found)| *found == Ok(true))
     else {
         return Ok(());
     };
-    let text = format!("the cluster runs at level 10, and this release needs level 11: peer={endpoint}");
+    let needed = ClusterLevel::PREVIOUS;
+    let text = format!("the cluster runs below level {needed}, which this release needs: peer={endpoint}");
     Err(Error::text(Code::ClusterMismatch, text).hint(
-        "run release 0.4.0 on every node and FINALIZE UPGRADE first; or stop all nodes, and start them with this release",
+        "run release 0.5.0 on every node and FINALIZE UPGRADE first; or stop all nodes, and start them with this release",
     ))
 }
 

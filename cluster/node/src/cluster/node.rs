@@ -31,7 +31,7 @@ use super::cut_off::renew_write_lease;
 use super::follow::MnodeOpener;
 use super::freshness::watch_freshness;
 use super::host::Host;
-use super::join::{Attempt, JoinService, Registered, Registration, refuse_level_10, register};
+use super::join::{Attempt, JoinService, Registered, Registration, refuse_older_level, register};
 use super::leaders::ClusterLeaders;
 use super::links::Links;
 use super::mnode::{ClusterMnode, MnodeService};
@@ -450,7 +450,7 @@ fn identify<'a>(
             check_no_conflict(disk, data_dir)?;
             if data_dir.format() < ClusterLevel::PREVIOUS.number() || !data_dir.has_mnode_log() {
                 let endpoints = Vec::from_iter(identity.peers.values().cloned());
-                refuse_level_10(connector, Some(identity.cluster), &endpoints).await?;
+                refuse_older_level(connector, Some(identity.cluster), &endpoints).await?;
             }
             return Ok(identity);
         }
@@ -474,7 +474,7 @@ fn identify<'a>(
             let registration =
                 Registration { dnode: None, endpoint: endpoint.to_owned(), zone: zone.to_owned() };
             let attempt = || async {
-                refuse_level_10(connector, None, join).await?;
+                refuse_older_level(connector, None, join).await?;
                 match register(connector, None, &registration, join.to_vec()).await {
                     Attempt::Registered(registered) => Ok(registered),
                     Attempt::NoLeader { cause: error, .. } | Attempt::Refused(error) => Err(error),

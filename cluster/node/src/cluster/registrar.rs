@@ -10,7 +10,7 @@ use routing::MNODE_GROUP;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::join::{Attempt, JoinService, Registration, is_running, refuse_level_10, register};
+use super::join::{Attempt, JoinService, Registration, is_running, refuse_older_level, register};
 use super::links::Links;
 use super::refusals::Refusals;
 use crate::local::identity::Identity;
@@ -66,7 +66,7 @@ impl Registrar {
     }
 
     /// Sets `current` once this node has the metadata that the leader had at some time after startup. Returns when the
-    /// node has been dropped, or if before that the leader refuses its settings or a peer runs at level 10.
+    /// node has been dropped, or if before that the leader refuses its settings or a peer runs at too old a level.
     pub async fn run(&self, joins: &JoinService, vnodes: &Vnodes, current: &watch::Sender<bool>) -> Error {
         let peers = &joins.peers;
         let storing = async {
@@ -86,18 +86,21 @@ impl Registrar {
                     Err(error) if error.code() == Code::InvalidConfig && !*current.borrow() => return error,
                     Err(error) => Err(error),
                 };
-                // The peers may have been stopped when this node started. Its vnodes open only once it is current.
-                if !*current.borrow()
-                    && peers.mnode.get().is_ok_and(|mnode| !mnode.has_stored_level())
+                // The peers may have been stopped when this node started.
+                let has_level = peers.mnode.get().is_ok_and(|mnode| mnode.has_supported_level());
+                if !has_level
+                    && !*current.borrow()
                     && let Err(error) =
-                        refuse_level_10(&self.links.connector, Some(self.links.cluster), &self.everyone())
+                        refuse_older_level(&self.links.connector, Some(self.links.cluster), &self.everyone())
                             .await
                 {
                     return error;
                 }
                 peers.network.set_peers(self.links.identity().peers.into_keys().cold_collect());
                 match registered {
-                    Ok(()) => drop(current.send_replace(true)),
+                    // The vnodes open next, and store what the previous level has. A leader of this release logs it at once.
+                    Ok(()) if has_level => drop(current.send_replace(true)),
+                    Ok(()) => {}
                     Err(error) if error.may_retry() => {
                         tracing::debug!(%error, "cannot reach the mnode leader")
                     }

@@ -43,7 +43,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(malformed)
 }
 
-/// Decodes a message, and the value that level 11 sends after its end. That is the default if nothing follows.
+/// Decodes a message, and the value that is sent after its end. That is the default if nothing follows.
 pub(crate) fn decode_with_trailer<T: DeserializeOwned, A: DeserializeOwned + Default>(
     bytes: &[u8],
 ) -> Result<(T, A)> {

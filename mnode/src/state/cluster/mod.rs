@@ -35,21 +35,21 @@ pub(crate) struct Cluster {
     pub(super) replicas: BTreeMap<VgroupId, Vec<DnodeId>>,
     pub(super) moves: BTreeMap<VgroupId, Move>,
     pub(super) leader_balance: Option<LeaderBalance>,
-    /// `None` in a new state, and in one from before format 11. A leader logs a level when its term begins.
+    /// `None` in a new state, and in one from before format 11.
     pub(super) level: Option<ClusterLevel>,
 }
 
 impl MnodeState {
-    /// What the cluster may store and send.
+    /// What the cluster may store and send. A leader raises an older level to the previous one before it logs anything else.
     #[must_use]
     pub fn level(&self) -> ClusterLevel {
-        self.cluster.level.unwrap_or(ClusterLevel::PREVIOUS)
+        self.cluster.level.map_or(ClusterLevel::PREVIOUS, |level| level.max(ClusterLevel::PREVIOUS))
     }
 
-    /// False while records from before format 11 are replayed. The rules were stricter then. A record that lost a race was
-    /// refused when it was applied, and must be refused again.
-    pub(crate) const fn has_stored_level(&self) -> bool {
-        self.cluster.level.is_some()
+    /// Whether [`level`](Self::level) has been logged. Until then, other nodes may run at an older level.
+    #[must_use]
+    pub fn has_supported_level(&self) -> bool {
+        self.cluster.level >= Some(ClusterLevel::PREVIOUS)
     }
 
     pub(super) fn check_cluster(&self, command: &ClusterCommand) -> Result<()> {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
-use model::{Code, DatabaseInfo, Error, Feature, Result, TableUid, Version, VgroupId};
+use model::{Code, DatabaseInfo, Error, Result, TableUid, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
@@ -168,7 +168,7 @@ impl MnodeState {
     }
 
     pub(super) fn apply_stream(&mut self, by: &str, change: &StreamChange, time_ns: i64) -> Vec<Event> {
-        let keep_changed_ns = if self.level().has(Feature::StreamHorizons) { time_ns } else { 0 };
+        let keep_changed_ns = if self.has_stream_horizons() { time_ns } else { 0 };
         let streams = &mut self.streams;
         match change {
             StreamChange::Create { stream, .. } if !streams.by_name.contains_key(&stream.name) => {
@@ -204,7 +204,7 @@ impl MnodeState {
     /// Voids the expiry holds of the streams whose source gets another KEEP from `altered`.
     pub(super) fn note_keep_change(&mut self, altered: &DatabaseInfo, time_ns: i64) {
         let Ok(database) = self.catalog.database(&altered.name) else { return };
-        if !self.level().has(Feature::StreamHorizons) {
+        if !self.has_stream_horizons() {
             return;
         }
         for stream in self.streams.by_name.values_mut().filter(|of| of.source_database == altered.name) {

@@ -181,6 +181,20 @@ fn a_change_of_keep_voids_the_expiry_hold_even_if_it_is_taken_back() {
 }
 
 #[test]
+fn records_of_level_11_are_replayed_without_the_time_of_a_keep_change() {
+    for (number, is_noted) in [(11, false), (12, true)] {
+        let (state, level) = (&mut with_tables(2), model::ClusterLevel::from_number(number).unwrap());
+        run(state, Command::Cluster(ClusterCommand::RaiseLevel { level })).unwrap();
+        create(state, 0, 1).unwrap();
+        let changes =
+            vec![DatabaseChange::KeepMinutes(DatabaseOptions::default().keep_minutes.map(|it| it * 2))];
+        run(state, Command::AlterDatabase { by: ROOT.into(), name: "d".into(), changes }).unwrap();
+        assert_eq!(state.streams().next().unwrap().keep_changed_ns != 0, is_noted, "level {number}");
+        assert_eq!((state.level(), state.has_supported_level()), (model::ClusterLevel::PREVIOUS, is_noted));
+    }
+}
+
+#[test]
 fn a_stream_holds_the_wal_from_its_checkpoint_until_it_is_dropped() {
     let state = &mut with_tables(2);
     create(state, 0, 1).unwrap();

@@ -9,7 +9,6 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 use model::Result;
 use model::cold::ColdSort as _;
 use model::fields::Fields;
-use model::integration::SUCCESS_STATUSES;
 
 use super::client::JSON;
 use super::connector::Proxy;
@@ -20,6 +19,7 @@ use crate::sink::tls::TlsOptions;
 use crate::sink_context::Context;
 use crate::template::{BodyTemplate, Piece, Template, parse_missing};
 
+const SUCCESS_STATUSES: &str = "successStatuses";
 pub(super) const URL_KEY: &str = "restEndpointUrl";
 pub(super) const BODY_KEY: &str = "requestBodyTemplate";
 

@@ -275,5 +275,5 @@ impl VnodeControl for FakeVnodes {
 }
 
 pub(super) fn previous_release() -> Release {
-    Release::announced("0.4.0".to_owned(), ClusterLevel::PREVIOUS.number())
+    Release::announced("0.5.0".to_owned(), ClusterLevel::PREVIOUS.number())
 }

@@ -55,7 +55,7 @@ async fn a_refusal_names_every_old_or_offline_dnode_and_changes_nothing() {
     f.vnodes.0.lock().old.insert(DnodeId(2));
     for error in [f.mnode.check_upgrade(ROOT).await.unwrap_err(), f.finalize_error().await] {
         assert_eq!(error.code(), Code::UpgradeNotFinalized);
-        let names = "dnode 2 at n2:6030 runs release 0.4.0, dnode 4 at n4:6030 is offline";
+        let names = "dnode 2 at n2:6030 runs release 0.5.0, dnode 4 at n4:6030 is offline";
         assert!(error.message().ends_with(names), "{error}");
     }
     assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
@@ -77,7 +77,7 @@ async fn an_old_executor_is_named_and_afterwards_refused() {
     sync(super::fake::previous_release()).await.unwrap();
     let error = f.finalize_error().await;
     assert_eq!(error.code(), Code::UpgradeNotFinalized);
-    assert!(error.message().contains("executor e at 10.0.0.9 runs release 0.4.0"), "{error}");
+    assert!(error.message().contains("executor e at 10.0.0.9 runs release 0.5.0"), "{error}");
     assert_eq!(f.upgrade(), (ClusterLevel::PREVIOUS, 0));
 
     sync(Release::current()).await.unwrap();
