@@ -17,17 +17,17 @@ def settled(check):
     return eventually(check, (AssertionError, *UNAVAILABLE))
 
 
-def start_at_level_10(node):
+def start_at_level_11(node):
     """The first node keeps that level if it cannot replace FORMAT at its start. Nodes that join take it too."""
     obstacle = node.data / "FORMAT.tmp"
     obstacle.mkdir(parents=True)
-    (node.data / "FORMAT").write_text("tidemark data format 10\n")
+    (node.data / "FORMAT").write_text("tidemark data format 11\n")
     node.start(OLD)
     obstacle.rmdir()
 
 
 class Cluster:
-    def __init__(self, directory, stack, has_proxies, at_level_10):
+    def __init__(self, directory, stack, has_proxies, at_level_11):
         self.directory, self.stack = directory, stack
         self.network = Network(stack) if has_proxies else None
         self.cold = directory / "cold"
@@ -35,8 +35,8 @@ class Cluster:
         self.nodes = []
         for number in range(1, NODES + 1):
             node = self.new_node(f"dnode{number}")
-            if at_level_10 and number == 1:
-                start_at_level_10(node)
+            if at_level_11 and number == 1:
+                start_at_level_11(node)
             else:
                 node.start(OLD)
             node.id = next(row["id"] for row in node.sql("SHOW DNODES") if row["endpoint"] == node.endpoint)

@@ -23,7 +23,7 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 def cluster(request, tmp_path):
     markers = {marker.name for marker in request.node.iter_markers()}
     with ExitStack() as stack:
-        yield Cluster(tmp_path, stack, has_proxies="proxies" in markers, at_level_10="level_10" in markers)
+        yield Cluster(tmp_path, stack, has_proxies="proxies" in markers, at_level_11="level_11" in markers)
     for log in tmp_path.glob("*.log"):
         assert_no_panic(log.read_text(errors="replace"))
 
@@ -37,7 +37,7 @@ def load(cluster):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "proxies: the nodes reach each other through proxies")
-    config.addinivalue_line("markers", "level_10: the cluster starts at level 10")
+    config.addinivalue_line("markers", "level_11: the cluster starts at level 11")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -8,7 +8,6 @@ import time
 from hashlib import sha256
 from urllib.parse import urlencode
 
-from nodes import NEW
 from waiting import eventually, note, wait_until
 
 FEATURES = []
@@ -58,23 +57,18 @@ def downsampling(cluster, node):
         "CREATE RETENTION POLICY brief ON sampled DURATION 2d REPLICATION 1",
         "CREATE CONTINUOUS QUERY hourly ON sampled BEGIN SELECT mean(v) INTO means FROM m GROUP BY time(1h) END",
     ]
-    if min(cluster.formats()) < NEW.level:
-        for other in cluster.running(NEW):
-            for statement in statements:
-                assert "needs cluster level 12" in influxql(other, statement)["error"]
-    else:
-        for statement in statements:
-            assert "error" not in influxql(node, statement)
-        old_ms = time.time_ns() // 1_000_000 - 5 * 86_400_000
-        for policy in ("autogen", "month"):
-            node.request(f"/write?db=sampled&precision=ms&rp={policy}", f"m v=1 {old_ms}")
-        assert "error" not in influxql(node, "ALTER RETENTION POLICY month ON sampled DURATION 3d")
+    for statement in statements:
+        assert "error" not in influxql(node, statement)
+    old_ms = time.time_ns() // 1_000_000 - 5 * 86_400_000
+    for policy in ("autogen", "month"):
+        node.request(f"/write?db=sampled&precision=ms&rp={policy}", f"m v=1 {old_ms}")
+    assert "error" not in influxql(node, "ALTER RETENTION POLICY month ON sampled DURATION 3d")
 
-        def check():
-            for other in cluster.nodes:
-                assert other.sql("SELECT `_rp` FROM sampled.m") == [{"_rp": None}]
+    def check():
+        for other in cluster.nodes:
+            assert other.sql("SELECT `_rp` FROM sampled.m") == [{"_rp": None}]
 
-        eventually(check)
+    eventually(check)
     node.sql("DROP DATABASE sampled")
 
 
@@ -96,20 +90,48 @@ def counters(cluster, node):
     node.sql("INSERT INTO metered.t VALUES (now - 2s, 100) (now - 1s, 110) (now, 108)")
     select = "SELECT _wstart AS ts, INCREASE(v) AS total FROM metered.t INTERVAL(1h)"
     node.sql(f"CREATE STREAM metering TRIGGER AT_ONCE FILL_HISTORY 1 INTO metered.hours AS {select}")
-    # The old release must get neither the new functions nor the report of the small drop.
     for other in cluster.nodes:
         assert other.sql("SELECT INCREASE(v) AS total FROM metered.t") == [{"total": 118}]
-    for other in cluster.running(NEW):
         assert other.sql("SELECT CONSUMPTION(v, 50) AS total FROM metered.t") == [{"total": 8}]
 
     def check():
         for other in cluster.nodes:
             [stream] = other.sql("SHOW metered.STREAMS")
             assert (stream["status"], stream["lag"]) == ("ready", 0)
-            assert ("for a reset" in (stream["message"] or "")) == (min(cluster.formats()) == NEW.level)
+            assert "for a reset" in (stream["message"] or "")
 
     eventually(check)
     node.sql("DROP DATABASE metered")
+
+
+@feature
+def materialized_view(cluster, node):
+    node.sql("CREATE DATABASE viewed VGROUPS 1 REPLICA 3")
+    node.sql("CREATE TABLE viewed.t (ts TIMESTAMP, v INT)")
+    node.sql("INSERT INTO viewed.t VALUES (now - 3h, 1) (now - 2h, 2)")
+    node.sql("CREATE MATERIALIZED VIEW viewed.hours AS SELECT SUM(v) AS total FROM viewed.t INTERVAL(1h) CLOSED RIGHT")
+
+    def check():
+        for other in cluster.nodes:
+            assert other.sql("SELECT total FROM viewed.hours ORDER BY total") == [{"total": 1}, {"total": 2}]
+
+    eventually(check)
+    node.sql("DROP DATABASE viewed")
+
+
+@feature
+def grant_on_a_table(cluster, node):
+    node.sql("CREATE DATABASE granted VGROUPS 1")
+    node.sql("CREATE STABLE granted.s (ts TIMESTAMP, v INT) TAGS (k INT)")
+    node.sql("GRANT READ ON granted.s WITH k = 1 TO PUBLIC")
+    query = "SELECT `condition` FROM information_schema.ins_user_privileges WHERE db_name = 'granted'"
+
+    def check():
+        for other in cluster.nodes:
+            assert other.sql(query) == [{"condition": "`k` = 1"}]
+
+    eventually(check)
+    node.sql("DROP DATABASE granted")
 
 
 @feature

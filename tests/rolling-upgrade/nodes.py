@@ -53,8 +53,8 @@ class Release:
         return self.run("--version").split()[1]
 
 
-OLD = Release("old", os.environ["TIDEMARK_TEST_OLD_BINARY"], 11)
-NEW = Release("new", os.environ["TIDEMARK_TEST_BINARY"], 12)
+OLD = Release("old", os.environ["TIDEMARK_TEST_OLD_BINARY"], 12)
+NEW = Release("new", os.environ["TIDEMARK_TEST_BINARY"], 13)
 
 
 class Server:

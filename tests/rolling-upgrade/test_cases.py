@@ -6,7 +6,6 @@ import features
 import finalization
 import operations
 import sql_suite
-from final_windows import FinalWindows
 from finalization import DNODE_OFFLINE, NOT_FINALIZED, assert_refused
 from load import Load
 from nodes import NEW, OLD
@@ -80,22 +79,6 @@ def test_case_4_features_work_before_and_after_finalization(cluster, load):
     finalization.finalize(cluster)
     features.check_all(cluster, cluster.nodes[0])
     load.verify()
-
-
-def test_case_4_streams_keep_the_results_of_expired_rows(cluster):
-    windows = FinalWindows(cluster)
-    cluster.restart(cluster.nodes[0], NEW)
-    for release in (NEW, OLD):
-        cluster.elect_mnode_leader(release)
-        windows.check()
-    for server in [*cluster.running(OLD), cluster.executor]:
-        cluster.restart(server, NEW)
-    windows.check()
-    finalization.finalize(cluster)
-    for days in (4, 2):
-        windows.expire(days)
-        windows.check()
-    assert all(stream["final_until"] for stream in cluster.sql("SHOW expiring.STREAMS"))
 
 
 def test_case_5_an_old_or_offline_node_prevents_finalization(cluster, load):

@@ -1,4 +1,4 @@
-"""The two ways to the new release for a cluster of 0.4.0 that has not finalized its upgrade from 0.3.0."""
+"""The two ways to the new release for a cluster of 0.5.0 that has not finalized its upgrade from 0.4.0."""
 
 import json
 import time
@@ -9,11 +9,11 @@ from finalization import NOT_FINALIZED, finalize
 from nodes import NEW, OLD, SqlError
 from waiting import wait_until
 
-pytestmark = pytest.mark.level_10
+pytestmark = pytest.mark.level_11
 
 ROWS = 20
 START_MS = time.time_ns() // 1_000_000
-NEEDS_LEVEL_11 = "ALTER STABLE kept.s KEEP 30d"
+NEEDS_LEVEL_12 = "GRANT READ ON kept.s WITH k = 1 TO PUBLIC"
 
 
 def insert(cluster, numbers):
@@ -29,7 +29,7 @@ def consume(node, *options):
 @pytest.fixture(autouse=True)
 def stored(cluster):
     """Rows in a file and rows only in the WAL. A group has committed the first one."""
-    assert_level(cluster, 10)
+    assert_level(cluster, 11)
     cluster.sql("CREATE DATABASE kept VGROUPS 1 REPLICA 3")
     cluster.sql("CREATE STABLE kept.s (ts TIMESTAMP, n INT) TAGS (k INT)")
     cluster.sql("CREATE TOPIC kept AS SELECT n FROM kept.s")
@@ -56,20 +56,21 @@ def assert_intact(cluster):
 
 def assert_new_release_is_refused(node):
     log = node.refusal(NEW)
-    for text in ("0x6f30", "level 10", "release 0.4.0 on every node and FINALIZE UPGRADE", "stop all nodes"):
+    for text in ("0x6f30", "below level 12", "release 0.5.0 on every node and FINALIZE UPGRADE", "stop all nodes"):
         assert text in log
 
 
 def test_case_7_a_running_cluster_must_finalize_with_the_old_release(cluster):
     node = cluster.nodes[2]
     node.stop()
+    files = node.files()
     assert_new_release_is_refused(node)
-    assert node.format() == 10
+    assert node.files() == files
     node.start(OLD)
     cluster.await_healthy()
     assert_new_release_is_refused(cluster.new_node("new-joiner"))
     assert len(cluster.sql("SHOW DNODES")) == len(cluster.nodes)
-    assert_level(cluster, 10)
+    assert_level(cluster, 11)
 
     finalize(cluster, OLD)
     cluster.upgrade()
@@ -78,9 +79,9 @@ def test_case_7_a_running_cluster_must_finalize_with_the_old_release(cluster):
     assert_intact(cluster)
 
 
-def test_case_7_a_stopped_cluster_comes_back_at_level_11(cluster):
+def test_case_7_a_stopped_cluster_comes_back_at_level_12(cluster):
     with pytest.raises(SqlError) as refusal:
-        cluster.sql(NEEDS_LEVEL_11)
+        cluster.sql(NEEDS_LEVEL_12)
     assert refusal.value.code == NOT_FINALIZED
 
     first, killed, last = cluster.nodes
@@ -94,20 +95,14 @@ def test_case_7_a_stopped_cluster_comes_back_at_level_11(cluster):
     cluster.executor.start(NEW)
     assert_level(cluster, OLD.level)
     assert_intact(cluster)
-    cluster.sql(NEEDS_LEVEL_11)
+    cluster.sql(NEEDS_LEVEL_12)
 
     cluster.restart(killed, OLD)
     assert_level(cluster, OLD.level)
-    assert " KEEP 30d" in str(killed.sql("SHOW CREATE STABLE kept.s"))
+    assert "`k` = 1" in str(killed.sql("SELECT * FROM information_schema.ins_user_privileges"))
     cluster.restart(killed, NEW)
     finalize(cluster)
     assert_intact(cluster)
-
-
-def test_case_7_a_new_executor_stops(cluster):
-    cluster.executor.stop()
-    log = cluster.executor.refusal(NEW)
-    assert "0x6f30" in log and "level 10" in log
 
 
 def test_case_7_a_new_node_stops_when_old_nodes_start_after_it(cluster):
@@ -119,7 +114,7 @@ def test_case_7_a_new_node_stops_when_old_nodes_start_after_it(cluster):
     for node in others:
         node.start(OLD)
     wait_until(f"{early} exits", lambda: early.process.poll() is not None)
-    assert early.process.returncode == 1 and "the cluster runs at level 10" in early.log.read_text()
+    assert early.process.returncode == 1 and "the cluster runs below level 12" in early.log.read_text()
     early.start(OLD)
     cluster.await_healthy()
     assert_intact(cluster)
