@@ -109,7 +109,8 @@ def materialized_view(cluster, node):
     node.sql("CREATE DATABASE viewed VGROUPS 1 REPLICA 3")
     node.sql("CREATE TABLE viewed.t (ts TIMESTAMP, v INT)")
     node.sql("INSERT INTO viewed.t VALUES (now - 3h, 1) (now - 2h, 2)")
-    node.sql("CREATE MATERIALIZED VIEW viewed.hours AS SELECT SUM(v) AS total FROM viewed.t INTERVAL(1h) CLOSED RIGHT")
+    select = "SELECT time_bucket('1 hour', ts) AS ts, SUM(v) AS total FROM viewed.t GROUP BY 1"
+    node.sql(f"CREATE MATERIALIZED VIEW viewed.hours AS {select}")
 
     def check():
         for other in cluster.nodes:
