@@ -1,6 +1,8 @@
 //! The steps of an import: detect, plan, create or widen what the file needs, load.
 
 #[cfg(test)]
+mod encoding_tests;
+#[cfg(test)]
 mod plan_tests;
 #[cfg(test)]
 mod reading_tests;
@@ -33,7 +35,7 @@ pub struct DataFile {
 }
 
 impl DataFile {
-    /// Detects the format, the encoding and the names of the columns. It needs no server.
+    /// Detects the format and the names of the columns. It needs no server.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a table.

@@ -75,7 +75,7 @@ pub struct Options {
     /// Line with the column names; 0 if there is none [default: detected]
     #[arg(long, value_name = "N")]
     pub header_line: Option<u64>,
-    /// Text encoding, such as windows-1252 [default: detected]
+    /// Text encoding, such as windows-1252; a byte order mark overrides it [default: UTF-8]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub encoding: Option<&'static Encoding>,
     /// Decimal mark: . or , [default: detected]
@@ -230,7 +230,7 @@ pub(super) fn parse_delimiter(text: &str) -> Result<Delimiter, String> {
 }
 
 pub(super) fn parse_encoding(text: &str) -> Result<&'static Encoding, String> {
-    Encoding::for_label(text.as_bytes()).ok_or_else(|| {
+    Encoding::for_label_no_replacement(text.as_bytes()).ok_or_else(|| {
         format!("`{text}` is not a known encoding: use one such as windows-1252, utf-16le or gbk")
     })
 }

@@ -108,28 +108,27 @@ fn a_bad_first_row_is_reported_and_not_ignored() {
 }
 
 #[test]
-fn the_encoding_is_detected_and_named() {
-    use encoding_rs::{GBK, SHIFT_JIS, WINDOWS_1251, WINDOWS_1252};
+fn text_is_utf8_unless_a_mark_or_the_flag_says_otherwise() {
+    use encoding_rs::{GBK, SHIFT_JIS, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252};
     let f = Fixture::new();
+    let czech = WINDOWS_1250.encode("čas;spotřeba;místo\n2026-01-25 08:00;1,5;Třebíč\n").0;
+    f.load(&czech, &[]).is_refused(&["line=1 is not valid UTF-8", "--encoding windows-1252"]);
+    f.load(&czech, &["--encoding", "windows-1250"]).has("`spotřeba`, `místo`", &["1.5,Třebíč"]);
     for (encoding, text) in [
-        (WINDOWS_1252, "°C"),
         (WINDOWS_1252, "Zähler Süd µg/m³"),
         (WINDOWS_1251, "Температура воды"),
         (GBK, "北京市朝阳区温度传感器"),
         (SHIFT_JIS, "温度センサー"),
     ] {
-        f.load(encoding.encode(&values(',', &[text])).0, &[])
-            .has("v", &[text])
-            .says(&[encoding.name(), "--encoding"]);
+        f.load(encoding.encode(&values(',', &[text])).0, &["--encoding", encoding.name()]).has("v", &[text]);
     }
-    for mark in ["\u{feff}", ""] {
-        let file = mark.to_owned() + &values('\t', &["°C"]);
-        f.load(file.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), &[]).has("v", &["°C"]);
-    }
+    let marked = format!("\u{feff}{}", values('\t', &["°C"]));
+    f.load(marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), &[]).has("v", &["°C"]);
     let late = values(',', &[vec!["K"; 20_000], vec!["°C"]].concat());
-    f.pipe("-", &*WINDOWS_1252.encode(&late).0).has("LAST(v)", &["°C"]);
-    f.load(b"ts,v\n2026-01-25,\xc2\xb0C\n2026-01-26,\xb0C\n", &[])
-        .fails(&["line=3 is not valid UTF-8", "--encoding"]);
+    let late = WINDOWS_1252.encode(&late).0;
+    f.pipe("-", &*late).is_refused(&["line=20002 is not valid UTF-8"]);
+    f.load(&late, &["--on-error", "skip"]).is_refused(&["line=20002 is not valid UTF-8"]);
+    f.load(&late, &["--encoding", "windows-1252"]).has("COUNT(*), LAST(v)", &["20001,°C"]);
     f.load(b"ts,v\n2026-01-25,\xff\n", &["--encoding", "gbk"]).is_refused(&["line=2 is not valid GBK"]);
 }
 

@@ -73,7 +73,7 @@ pub fn detect(source: &Source, encoding: &'static Encoding, args: &Options) -> R
 /// The delimiter of Excel's first line `sep=;`.
 fn announced_delimiter(mut lines: Lines) -> Result<Option<u8>> {
     lines.advance()?;
-    Ok(match lines.text().unwrap_or_default().trim_matches('"').as_bytes() {
+    Ok(match lines.text().trim_matches('"').as_bytes() {
         [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', delimiter] => Some(*delimiter),
         _ => None,
     })

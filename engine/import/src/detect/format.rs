@@ -5,7 +5,7 @@ use model::{Code, Error, Result};
 
 use super::header::is_time;
 use super::names::TimeName;
-use super::{csv_layout, encoding, header_names, json_wrapper};
+use super::{csv_layout, header_names, json_wrapper};
 use crate::options::{Delimiter, Options};
 use crate::parse::number::is_number;
 use crate::parse::time_format::TimeFormat;
@@ -14,12 +14,12 @@ use crate::read::csv_table::has_values;
 use crate::read::lines::Lines;
 use crate::read::parquet::ParquetFile;
 use crate::read::source::Source;
-use crate::read::{Format, Input, json, json_array, nem12, workbook};
+use crate::read::{Format, Input, decoder, json, json_array, nem12, workbook};
 
 /// A longer sheet is never taken for a cover.
 const COVER_ROWS_MAX: usize = 100;
 
-/// Detects format, encoding and column names.
+/// Detects the format and the column names.
 pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<Input> {
     let head = source.head()?;
     if workbook::has_magic(&head) {
@@ -33,12 +33,14 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
         let detail = format!("--sheet: file={} is not an Excel workbook (xlsx)", source.name());
         return Err(Error::with(Code::InvalidParameters, detail).hint("remove --sheet"));
     }
-    let declared = encoding::of_head(&head, args.encoding);
-    let encoding = declared.unwrap_or(encoding_rs::UTF_8);
     if is_parquet(&head) {
         let (names, types) = ParquetFile::open(&source)?.columns().into_iter().unzip();
-        return Ok(Input::new(source, Format::Parquet(types), encoding, names));
+        return Ok(Input::new(source, Format::Parquet(types), encoding_rs::UTF_8, names));
     }
+    if let Some((what, hint)) = unsupported(&head) {
+        return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
+    }
+    let encoding = decoder::encoding_of(&source, args.encoding)?;
     if nem12::has_magic(&head) {
         let offset = if args.zone.is_some() { "" } else { nem12::MARKET_OFFSET };
         if !offset.is_empty() {
@@ -47,9 +49,6 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
         return describe(nem12::to_csv(&source, encoding, offset)?, false, encoding_rs::UTF_8, args);
     }
     let start = first_characters(&encoding.decode(&head).0);
-    if let Some((what, hint)) = unsupported(&head) {
-        return Err(Error::text(Code::CsvCell, format!("file={} is {what}", source.name())).hint(hint));
-    }
     let starts_with =
         |starts: [&str; 2]| args.delimiter.is_none() && starts.iter().any(|text| start.starts_with(text));
     let (is_nested, is_object) = (starts_with(["[[{", "[[]"]), starts_with(["{\"", "{}"]));
@@ -63,24 +62,11 @@ pub fn open(source: Source, args: &Options, notes: &mut Vec<String>) -> Result<I
         Some(range) => (json_array::to_lines(&source, encoding, range, is_nested)?, encoding_rs::UTF_8),
         None => (source, encoding),
     };
-    // This comes before the encoding check, which reads the whole file, so that too many columns are refused at once.
-    let input = describe(source, is_json, encoding, args)?;
-    if declared.is_some() {
-        return Ok(input);
-    }
-    // If the table is the whole file, invalid text shows as a bad line when its columns are read. That saves a pass.
-    let is_start_valid = std::str::from_utf8(&head).err().is_none_or(|error| error.error_len().is_none());
-    if is_start_valid && !input.source.is_open_pipe() && input.csv().is_some_and(|csv| csv.first.line == 1) {
-        return Ok(Input { is_encoding_assumed: true, ..input });
-    }
-    match encoding::guess_legacy(&input.source, notes)? {
-        Some(legacy) => describe(input.source, is_json, legacy, args),
-        None => Ok(input),
-    }
+    describe(source, is_json, encoding, args)
 }
 
 /// Detects the layout and the column names of a text file.
-pub fn describe(source: Source, is_json: bool, encoding: &'static Encoding, args: &Options) -> Result<Input> {
+fn describe(source: Source, is_json: bool, encoding: &'static Encoding, args: &Options) -> Result<Input> {
     if is_json {
         let names = json::keys(Lines::open(&source, encoding))?;
         return Ok(Input::new(source, Format::JsonLines, encoding, names));
@@ -114,7 +100,7 @@ pub fn names_with(input: &Input, args: &Options) -> Result<Vec<String>> {
 fn describe_again(input: &Input, args: &Options) -> Result<Input> {
     let args = if input.sheet.is_some() { of_sheet(args) } else { args.clone() };
     let other = describe(input.source.clone(), false, input.encoding, &args)?;
-    Ok(Input { sheet: input.sheet.clone(), is_encoding_assumed: input.is_encoding_assumed, ..other })
+    Ok(Input { sheet: input.sheet.clone(), ..other })
 }
 
 /// The flags that read the CSV of a sheet.

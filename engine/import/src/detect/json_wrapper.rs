@@ -2,7 +2,6 @@
 //!
 //! They are an array whose first element is an object with a time. The document is scanned, and never held in memory.
 
-use std::io::{BufRead as _, BufReader};
 use std::ops::Range;
 
 use encoding_rs::Encoding;
@@ -13,7 +12,7 @@ use crate::message::{excerpt, list, shell_word};
 use crate::options::Options;
 use crate::parse::calendar::Calendar;
 use crate::parse::epoch::EpochUnit;
-use crate::read::lines::transcode;
+use crate::read::decoder::Decoder;
 use crate::read::record::LINE_BYTES_MAX;
 use crate::read::source::Source;
 
@@ -31,19 +30,14 @@ pub fn rows(
     args: &Options,
     notes: &mut Vec<String>,
 ) -> Result<Option<Range<u64>>> {
-    let mut input = BufReader::with_capacity(64 << 10, transcode(source, encoding));
+    let (mut decoder, mut text) = (Decoder::open(source, encoding), String::new());
     let mut scanner = Scanner::default();
-    loop {
+    while decoder.read(&mut text)? {
         source.limits().check_stop(source.name())?;
-        let bytes = input.fill_buf().map_err(|cause| source.error(cause))?;
-        if bytes.is_empty() {
-            break;
-        }
-        if bytes.iter().try_for_each(|byte| scanner.add(*byte, args)).is_none() {
+        if text.bytes().try_for_each(|byte| scanner.add(byte, args)).is_none() {
             return Ok(None);
         }
-        let count = bytes.len();
-        input.consume(count);
+        text.clear();
         if scanner.position > LINE_BYTES_MAX as u64 && !scanner.has_rows() {
             return Ok(None);
         }

@@ -5,7 +5,6 @@ mod clock_ranges;
 mod csv_layout;
 mod date_order;
 mod detected;
-pub(super) mod encoding;
 pub(super) mod exported;
 mod extent;
 mod format;
@@ -39,7 +38,7 @@ use super::parse::calendar::month_start;
 use super::read::{Input, influx, nem12};
 use super::table::Table;
 pub(super) use detected::Detected;
-pub(super) use format::{names_with, open};
+pub(super) use format::{is_parquet, names_with, open};
 use profile::Profile;
 
 /// Reads all rows and assigns each column its role. `table` is the target, if it exists. A zone that the header names
@@ -97,34 +96,13 @@ fn in_layout(
     if !args.states_tags() && table.is_none() && input.source.original_format() == Some(nem12::FORMAT) {
         args.tags = nem12::TAGS.map(str::to_owned).into();
     }
-    let mut detected = in_valid_encoding(input, args, table, notes)?;
+    let mut detected = assign_roles(input, args, table, notes)?;
     if args.time_format.is_none() {
         notes.extend(date_order::settle(&mut detected, args)?);
     }
     notes.extend(thousands::settle(&detected, args)?);
     zone::apply(&mut detected, args, notes)?;
     Ok(detected)
-}
-
-fn in_valid_encoding(
-    input: Input,
-    args: &Options,
-    table: Option<&Table>,
-    notes: &mut Vec<String>,
-) -> Result<Detected> {
-    let (source, is_encoding_assumed, mut found) =
-        (input.source.clone(), input.is_encoding_assumed, Vec::new());
-    let detected = assign_roles(input, args, table, &mut found);
-    if is_encoding_assumed
-        && !detected.as_ref().is_ok_and(|detected| detected.profile.first_fault.is_none())
-        && let Some(legacy) = encoding::guess_legacy(&source, notes)?
-    {
-        let mut input = format::describe(source, false, legacy, args)?;
-        header_names::keep_known(&mut input, args, table);
-        return assign_roles(input, args, table, notes);
-    }
-    notes.append(&mut found);
-    detected
 }
 
 fn assign_roles(

@@ -21,9 +21,9 @@ pub fn upper_words(mut lines: Lines, layout: &CsvLayout) -> Result<Vec<String>> 
         return Ok(Vec::new());
     }
     while lines.number() < layout.above.line && lines.advance()? {}
-    let upper = words(lines.text().unwrap_or_default());
+    let upper = words(lines.text());
     lines.advance()?;
-    let lower = words(lines.text().unwrap_or_default());
+    let lower = words(lines.text());
     Ok(place(upper, &lower).filter(|placed| placed.len() == layout.first.len()).unwrap_or_default())
 }
 

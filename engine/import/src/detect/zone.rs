@@ -167,7 +167,7 @@ fn preamble_note(input: &Input, args: &Options) -> Result<Option<String>> {
     };
     let (mut lines, mut mention) = (Lines::open(&input.source, input.encoding), None);
     while lines.number() + 1 < header.min(PREAMBLE_LINES_MAX) && lines.advance()? {
-        let (line, text) = (lines.number(), lines.text().unwrap_or_default());
+        let (line, text) = (lines.number(), lines.text());
         match Some(text).filter(|text| text.len() <= LABEL_BYTES_MAX).and_then(iana_name) {
             Some(name) if args.server_zone.as_deref() == Some(name) => return Ok(None),
             Some(name) => {

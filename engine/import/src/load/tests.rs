@@ -159,7 +159,7 @@ fn messy_csv(random: &mut StdRng) -> Vec<u8> {
         let (marked, trailing) = (format!("\u{feff}{row}"), format!("{row}{delimiter}"));
         let odd = ["", "# note", "Total", &marked, &trailing];
         content.extend(if line == 0 { &row } else { pick(random, &[&row], &odd) }.as_bytes());
-        content.extend((line > 100 && random.random_ratio(1, 200)).then_some(0xff));
+        content.extend((line > 100 && random.random_ratio(1, 200)).then_some(b'x'));
         content.extend(end.as_bytes());
     }
     content.truncate(content.len() - random.random_range(0..4));

@@ -13,12 +13,13 @@ use model::{Code, Error, Precision, Result, TimeUnit, quote_name};
 use self::check::Checker;
 use self::load::{Loader, Sink};
 use self::reader::PointReader;
-use self::survey::{Survey, Unit};
-use crate::detect::encoding;
+use self::survey::{Survey, Unit, other_format};
+use crate::detect::is_parquet;
 use crate::file::create_database;
 use crate::options::Options;
 use crate::parse::time_format::TimeFormat;
 use crate::read::source::Source;
+use crate::read::{decoder, workbook};
 use crate::report::{Reporter, Summary};
 use crate::table::Database;
 use crate::target::{Server, Target};
@@ -45,7 +46,11 @@ impl PointFile {
     /// [`Code::InvalidParameters`] if it is not line protocol, or a flag does not apply. Others if it cannot be read,
     /// mixes databases, or leaves the unit of its timestamps open.
     pub fn open(source: Source, args: Options) -> Result<Self> {
-        let encoding = encoding::of_head(&source.head()?, args.encoding).unwrap_or(encoding_rs::UTF_8);
+        let head = source.head()?;
+        if workbook::has_magic(&head) || is_parquet(&head) {
+            return Err(other_format(&format!("file={} is not text", source.name())));
+        }
+        let encoding = decoder::encoding_of(&source, args.encoding)?;
         let survey = Survey::of(PointReader::open(&source, encoding), source.name())?;
         check_flags(&args)?;
         let unit = match &args.time_format {

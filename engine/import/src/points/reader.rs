@@ -1,12 +1,10 @@
 //! Splits a file into points, and follows the comments of `influx_inspect export`.
 
-use std::io::Read;
-
 use encoding_rs::Encoding;
 use ingest::points::{ScannedPoint, scan_line};
 use model::{Code, Error, Result};
 
-use crate::read::lines::{transcode, valid_text};
+use crate::read::decoder::Decoder;
 use crate::read::record::{LINE_BYTES_MAX, line_too_long};
 use crate::read::source::Source;
 
@@ -31,9 +29,8 @@ pub(super) struct Entry<'a> {
 
 pub(super) struct PointReader<'a> {
     source: &'a Source,
-    encoding: &'static Encoding,
-    input: Box<dyn Read + Send>,
-    buffer: Vec<u8>,
+    decoder: Decoder,
+    buffer: String,
     at: usize,
     is_at_end: bool,
     line: u64,
@@ -50,9 +47,8 @@ impl<'a> PointReader<'a> {
     pub fn open(source: &'a Source, encoding: &'static Encoding) -> Self {
         Self {
             source,
-            encoding,
-            input: transcode(source, encoding),
-            buffer: Vec::new(),
+            decoder: Decoder::open(source, encoding),
+            buffer: String::new(),
             at: 0,
             is_at_end: false,
             line: 1,
@@ -69,28 +65,28 @@ impl<'a> PointReader<'a> {
             return Ok(None);
         }
         let (rest, line) = (self.buffer.get(self.at..).unwrap_or_default(), self.line);
-        let scanned = scan_line(rest);
+        let scanned = scan_line(rest.as_bytes());
         if scanned.bytes > LINE_BYTES_MAX {
             return Err(line_too_long(self.source.name(), line));
         }
-        let bytes = rest.get(..scanned.bytes).unwrap_or(rest);
-        self.at += bytes.len();
-        self.line += line_ends(bytes);
-        let (encoding, lacks_line_end) = (self.encoding, self.is_at_end && bytes.len() == rest.len());
+        let text =
+            rest.get(..scanned.bytes).ok_or_else(|| Error::internal("a line ends inside a character"))?;
+        self.at += text.len();
+        self.line += line_ends(text.as_bytes());
+        let lacks_line_end = self.is_at_end && text.len() == rest.len();
         let digits_before = self.time_digits;
         if let Ok(point) = &scanned.point {
             self.time_digits = point.timestamp.map_or(0, digits);
         }
         let is_cut = lacks_line_end && self.time_digits < digits_before;
-        let point = scanned.point.and_then(|point| match valid_text(bytes, encoding) {
+        let point = match scanned.point {
             // No other timestamp starts with 0.
-            Some(_) if is_cut && point.timestamp != Some(0) => {
+            Ok(point) if is_cut && point.timestamp != Some(0) => {
                 Err(Error::with(Code::LineFormat, "the file ends in the middle of a point")
                     .hint("copy the file again, or add a line end if it is complete"))
             }
-            Some(text) => Ok((text, point)),
-            None => Err(Error::with(Code::LineFormat, format!("the text is not {}", encoding.name()))),
-        });
+            point => point.map(|point| (text, point)),
+        };
         Ok(Some(Entry { line, origin: &self.origin, point }))
     }
 
@@ -99,16 +95,16 @@ impl<'a> PointReader<'a> {
         loop {
             self.fill()?;
             let rest = self.buffer.get(self.at..).unwrap_or_default();
-            match rest {
+            match rest.as_bytes() {
                 [] => return Ok(false),
                 [b' ' | b'\t', ..] | [b'\r', b'\n', ..] => self.at += 1,
                 [b'\n' | b'\r', ..] => (self.at, self.line) = (self.at + 1, self.line + 1),
-                _ if rest.starts_with(b"#") || (self.is_in_ddl && rest.starts_with(b"CREATE ")) => {
-                    let bytes = memchr::memchr2(b'\n', b'\r', rest).unwrap_or(rest.len());
+                _ if rest.starts_with('#') || (self.is_in_ddl && rest.starts_with("CREATE ")) => {
+                    let bytes = memchr::memchr2(b'\n', b'\r', rest.as_bytes()).unwrap_or(rest.len());
                     if bytes > LINE_BYTES_MAX {
                         return Err(line_too_long(self.source.name(), self.line));
                     }
-                    let text = String::from_utf8_lossy(rest.get(..bytes).unwrap_or(rest)).into_owned();
+                    let text = rest.get(..bytes).unwrap_or(rest).to_owned();
                     self.at += bytes;
                     self.follow(text.trim_end());
                 }
@@ -134,9 +130,13 @@ impl<'a> PointReader<'a> {
         }
         self.buffer.drain(..self.at);
         self.at = 0;
-        let room = BUFFER_BYTES - self.buffer.len();
-        let read = (&mut self.input).take(room as u64).read_to_end(&mut self.buffer);
-        self.is_at_end = read.map_err(|cause| self.source.error(cause))? < room;
+        // The decoder touches all spare capacity of the text that it appends to, so it does not get the buffer.
+        let mut chunk = String::new();
+        while self.buffer.len() < BUFFER_BYTES && !self.is_at_end {
+            self.is_at_end = !self.decoder.read(&mut chunk)?;
+            self.buffer.push_str(&chunk);
+            chunk.clear();
+        }
         Ok(())
     }
 }

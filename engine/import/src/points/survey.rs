@@ -83,12 +83,7 @@ impl Survey {
         survey.is_export = reader.is_export;
         // A line above a table, such as `Sample rate=100`, can be a well-formed point.
         match first_error.filter(|_| survey.timed.count == 0 && malformed > survey.points) {
-            Some(error) => {
-                let detail =
-                    format!("--into names no table, and this is not line protocol: {}", error.message());
-                Err(Error::with(Code::InvalidParameters, detail)
-                    .hint("for CSV, Excel, JSON or Parquet, give --into DB.TABLE"))
-            }
+            Some(error) => Err(other_format(error.message())),
             None => Ok(survey),
         }
     }
@@ -181,4 +176,13 @@ impl Survey {
         }
         notes
     }
+}
+
+/// The error for a file that is not line protocol.
+pub(super) fn other_format(reason: &str) -> Error {
+    Error::with(
+        Code::InvalidParameters,
+        format!("--into names no table, and this is not line protocol: {reason}"),
+    )
+    .hint("for CSV, Excel, JSON or Parquet, give --into DB.TABLE")
 }

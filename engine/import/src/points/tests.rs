@@ -67,10 +67,10 @@ impl Fake {
     }
 }
 
-fn open(content: &str, flags: &[&str]) -> Result<PointFile> {
+fn open(content: impl AsRef<[u8]>, flags: &[&str]) -> Result<PointFile> {
     let flags = Vec::from_iter(flags.iter().map(ToString::to_string));
     let args = Options::parse(TableName { database: "d".into(), table: String::new() }, &flags)?;
-    PointFile::open(Source::from_pipe("f", Cursor::new(content.to_owned()))?, args)
+    PointFile::open(Source::from_pipe("f", Cursor::new(content.as_ref().to_vec()))?, args)
 }
 
 const EXPORT: &str = "# INFLUXDB EXPORT: 1677-09-21T00:12:43Z - 2262-04-11T23:47:16Z\n# DDL\n\
@@ -97,7 +97,7 @@ fn an_export_loads_without_its_comments_and_ddl() {
 fn an_export_does_not_go_into_a_default_policy_of_another_name() {
     let check = |header: &str, option: &str| {
         let definition = format!("CREATE DATABASE `d` PRECISION 'ns'{option} /*! WAL_UNREAD_PERIOD 60 */");
-        let file = open(&format!("{header}m v=1 1700000000\n"), &[]).unwrap();
+        let file = open(format!("{header}m v=1 1700000000\n"), &[]).unwrap();
         file.survey.check_policy(crate::quoted_default_policy(&definition))
     };
     let (named, option) = (EXPORT.replace("autogen", "it's"), " DEFAULT_POLICY 'it''s'");
@@ -123,7 +123,7 @@ fn the_unit_is_detected_or_given() {
 #[test]
 fn only_an_export_is_known_to_have_nanoseconds() {
     let unit =
-        |header: &str, time: &str| open(&format!("{header}m v=1 {time}\n"), &[]).map(|file| file.unit.name);
+        |header: &str, time: &str| open(format!("{header}m v=1 {time}\n"), &[]).map(|file| file.unit.name);
     let header = "# DDL\nCREATE DATABASE w\n# DML\n# CONTEXT-DATABASE: w\n";
     assert_eq!(unit(header, "1767261600").unwrap(), "seconds");
     assert_eq!(unit(header, "1767261600000000000").unwrap(), "nanoseconds");
@@ -185,4 +185,13 @@ fn a_dry_run_checks_types_and_times_and_writes_nothing() {
     let summary = fake.import(content, &["--dry-run", "--on-error=skip", "--precision=ms"]).unwrap();
     assert_eq!((summary.rows, fake.skipped_lines(), fake.written.take()), (3, vec![2, 3], String::new()));
     assert!(summary.notes[0].starts_with("timestamps were rounded down"), "{:?}", summary.notes);
+}
+
+#[test]
+fn invalid_bytes_are_refused_before_any_point_is_written() {
+    let content = b"m v=1 1700000000\nm,t=K\xf6ln v=1 1700000001\n";
+    let error = open(content, &["--on-error=skip"]).err().unwrap();
+    assert_eq!(error.message(), "file=f line=2 is not valid UTF-8");
+    assert_eq!(open(content, &["--encoding=windows-1252"]).unwrap().survey.points, 2);
+    assert!(open(b"PAR1\x15\xff", &[]).err().unwrap().help().contains("--into DB.TABLE"));
 }

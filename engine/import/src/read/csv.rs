@@ -1,7 +1,5 @@
 //! Reads delimited text record by record, and resumes after a malformed one.
 
-use std::borrow::Cow;
-
 use model::{Error, Result};
 use text::csv::{Dialect, Quoting, Splitter, Stop};
 
@@ -54,24 +52,17 @@ impl CsvReader {
 
     /// Passes the current line to the splitter, and the following ones while a quote is open.
     fn split_lines(&mut self, record: &mut Record) -> Result<Next> {
-        let (mut quote_line, mut invalid) = (record.line, None);
+        let mut quote_line = record.line;
         let fault = loop {
-            let text = self.lines.text().map_or_else(
-                || {
-                    invalid.get_or_insert_with(|| self.lines.invalid_text());
-                    String::from_utf8_lossy(self.lines.bytes())
-                },
-                Cow::Borrowed,
-            );
             let cells_before = self.splitter.record().fields.len();
-            let is_malformed = self.splitter.split(&mut text.as_bytes()) == Stop::TextAfterQuote;
+            let is_malformed = self.splitter.split(&mut self.lines.text().as_bytes()) == Stop::TextAfterQuote;
             let is_complete = !is_malformed && self.splitter.finish();
             let cells = self.splitter.record().fields.len();
             if cells > CELLS_MAX {
                 return Err(too_many_cells(self.lines.file(), record.line));
             }
             if is_complete {
-                return Ok(invalid.map_or(Next::Row, Next::Bad));
+                return Ok(Next::Row);
             }
             if cells > cells_before {
                 quote_line = self.lines.number();

@@ -8,7 +8,7 @@ use text::csv::Dialect;
 use super::block::Block;
 use super::csv::CsvReader;
 use super::csv_rows;
-use super::lines::{Lines, valid_text};
+use super::lines::Lines;
 use super::record::{Cell, Kind, Next, Record};
 use crate::message::{bad_line, list, printable};
 use crate::parse::calendar::Calendar;
@@ -173,8 +173,6 @@ pub struct CsvTable {
     is_influx: bool,
     /// The last cell of the previous row, if that is the time.
     previous_time: String,
-    /// Lines up to this one are read singly, because one of them is invalid text.
-    suspect_until: u64,
     /// Whether no row was read since the header or the last blank line. Remarks stand there.
     is_between_rows: bool,
     /// Whether a line ended before its column of notes.
@@ -187,10 +185,8 @@ impl CsvTable {
     pub fn new(mut lines: Lines, layout: CsvLayout) -> Result<Self> {
         let mut preamble = Vec::new();
         while lines.number() + 1 < layout.first.line && lines.advance()? {
-            if preamble.len() < PREAMBLE_LINES_MAX {
-                preamble.extend(
-                    lines.text().filter(|text| text.len() <= PREAMBLE_LINE_BYTES_MAX).map(str::to_owned),
-                );
+            if preamble.len() < PREAMBLE_LINES_MAX && lines.text().len() <= PREAMBLE_LINE_BYTES_MAX {
+                preamble.push(lines.text().to_owned());
             }
         }
         let mut reader = CsvReader::new(lines, layout.dialect);
@@ -204,7 +200,6 @@ impl CsvTable {
             is_influx: layout.is_influx(),
             layout,
             previous_time: String::new(),
-            suspect_until: 0,
             is_between_rows: true,
             omits_notes: false,
             preamble,
@@ -215,9 +210,7 @@ impl CsvTable {
     pub fn fill(&mut self, block: &mut Block, bytes_max: usize) -> Result<bool> {
         let mut record = Record::default();
         while block.bytes() < bytes_max {
-            if self.reader.lines.number() >= self.suspect_until {
-                self.add_ordinary_lines(block, bytes_max - block.bytes());
-            }
+            self.add_ordinary_lines(block, bytes_max - block.bytes());
             match self.next(&mut record)? {
                 Next::Row => block.push(&record),
                 Next::Ignored => block.ignored.add(record.line),
@@ -231,15 +224,9 @@ impl CsvTable {
     fn add_ordinary_lines(&mut self, block: &mut Block, bytes_max: usize) {
         let (lines, rows_before) = (&mut self.reader.lines, block.rows());
         let ahead = lines.ahead(bytes_max);
-        let bytes = csv_rows::split(&self.layout, ahead, lines.number() + 1, block);
+        let bytes = csv_rows::split(&self.layout, ahead.as_bytes(), lines.number() + 1, block);
         let count = (block.rows() - rows_before) as u64;
-        let Some(text) = valid_text(ahead.split_at(bytes).0, lines.encoding()) else {
-            self.suspect_until = lines.number() + count;
-            block.lines.truncate(rows_before);
-            block.spans.truncate(rows_before * block.width);
-            return;
-        };
-        block.text.push_str(text);
+        block.text.push_str(ahead.split_at(bytes).0);
         lines.skip(count, bytes);
         self.is_between_rows &= count == 0;
         if let Some(time) = self.layout.time_column.filter(|time| count > 0 && time + 1 == self.layout.width)
@@ -281,9 +268,7 @@ impl CsvTable {
 
     /// Whether the line that was just read is text that also stands above the header.
     fn repeats_preamble(&self, record: &Record) -> bool {
-        !self.preamble.is_empty()
-            && self.reader.lines.text().is_some_and(|text| self.preamble.iter().any(|line| line == text))
-            && !has_values(record)
+        self.preamble.iter().any(|line| line == self.reader.lines.text()) && !has_values(record)
     }
 
     fn next(&mut self, record: &mut Record) -> Result<Next> {

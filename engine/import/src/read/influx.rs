@@ -43,7 +43,7 @@ pub fn apply_zone(input: &Input, args: &mut Options) -> Result<Option<String>> {
     let header = input.csv().map_or(0, |csv| csv.first.line);
     let mut lines = Lines::open(&input.source, input.encoding);
     while lines.number() + 1 < header && lines.advance()? {
-        let Some(rest) = lines.text().and_then(|text| text.strip_prefix("#timezone")) else { continue };
+        let Some(rest) = lines.text().strip_prefix("#timezone") else { continue };
         let zone = rest.trim_matches(|c: char| c.is_whitespace() || ",;:=".contains(c));
         let named = format!("the zone {} of line {}", excerpt(zone), lines.number());
         return Ok(Some(match &args.zone {
@@ -89,13 +89,13 @@ pub fn add_value_columns(input: &mut Input, table: Option<&Table>) -> Result<()>
 fn annotated_runs(input: &Input, delimiter: u8, column: usize) -> Result<Vec<(u64, DataType)>> {
     let (mut lines, mut runs) = (Lines::open(&input.source, input.encoding), Vec::<(u64, DataType)>::new());
     while lines.advance()? {
-        if !lines.bytes().starts_with(b"#datatype") {
+        if !lines.text().starts_with("#datatype") {
             continue;
         }
-        let data_type = match lines.bytes().split(|byte| *byte == delimiter).nth(column).unwrap_or_default() {
-            b"double" => DataType::Double,
-            b"long" | b"unsignedLong" => DataType::BigInt,
-            b"boolean" => DataType::Bool,
+        let data_type = match lines.text().split(char::from(delimiter)).nth(column).unwrap_or_default() {
+            "double" => DataType::Double,
+            "long" | "unsignedLong" => DataType::BigInt,
+            "boolean" => DataType::Bool,
             _ => DataType::Varchar(0),
         };
         if runs.last().is_none_or(|(_, last)| *last != data_type) {

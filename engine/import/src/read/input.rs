@@ -25,8 +25,6 @@ pub(crate) struct Input {
     pub source: Source,
     pub format: Format,
     pub encoding: &'static Encoding,
-    /// Whether the encoding is UTF-8 only because the start of the file is.
-    pub is_encoding_assumed: bool,
     /// The name of the sheet, if this is the CSV that [`super::workbook`] wrote.
     pub sheet: Option<String>,
     /// Column names; empty for a column without one.
@@ -67,7 +65,6 @@ impl Input {
             source,
             format,
             encoding,
-            is_encoding_assumed: false,
             sheet: None,
             names,
             time_parts,

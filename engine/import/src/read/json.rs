@@ -5,7 +5,6 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use encoding_rs::Encoding;
 use hashbrown::{HashMap, HashSet};
 use model::{Error, Result};
 use serde::de::{DeserializeOwned, Deserializer as _, IgnoredAny, MapAccess, Visitor};
@@ -14,7 +13,7 @@ use serde_json::Value;
 use super::block::Block;
 use super::input::Input;
 use super::json_flat::for_each_member;
-use super::lines::{Lines, invalid_text, line_text};
+use super::lines::Lines;
 use super::record::{CELLS_MAX, Kind, Record, too_many_cells};
 use super::span::Span;
 use crate::message::{bad_line, excerpt};
@@ -26,15 +25,10 @@ pub fn keys(mut lines: Lines) -> Result<Vec<String>> {
     let (mut keys, mut seen) = (Vec::new(), HashSet::<String>::new());
     while lines.advance()? {
         let is_known = |key: &str, _: &str, _| seen.contains(key).then_some(());
-        if lines.text().and_then(|text| for_each_member(text, is_known)).is_some() {
+        if for_each_member(lines.text(), is_known).is_some() {
             continue;
         }
-        let line = Line {
-            file: lines.file(),
-            encoding: lines.encoding(),
-            number: lines.number(),
-            bytes: lines.bytes(),
-        };
+        let line = Line { file: lines.file(), number: lines.number(), text: lines.text() };
         for (key, IgnoredAny) in line.members().unwrap_or_default() {
             if !seen.contains(&key) {
                 seen.insert(key.clone());
@@ -52,8 +46,8 @@ pub fn keys(mut lines: Lines) -> Result<Vec<String>> {
 #[derive(Default)]
 pub struct JsonChunk {
     first_line: u64,
-    bytes: Vec<u8>,
-    /// Where each line ends in `bytes`.
+    text: String,
+    /// Where each line ends in `text`.
     ends: Vec<usize>,
 }
 
@@ -61,12 +55,12 @@ impl JsonChunk {
     /// Adds lines until their block would have about `bytes_max`. Returns `false` at the end of the file.
     pub fn fill(&mut self, lines: &mut Lines, width: usize, bytes_max: usize) -> Result<bool> {
         self.first_line = lines.number() + 1;
-        while self.bytes.len() + self.ends.len() * (width + 1) * size_of::<Span>() < bytes_max {
+        while self.text.len() + self.ends.len() * (width + 1) * size_of::<Span>() < bytes_max {
             if !lines.advance()? {
                 return Ok(false);
             }
-            self.bytes.extend_from_slice(lines.bytes());
-            self.ends.push(self.bytes.len());
+            self.text.push_str(lines.text());
+            self.ends.push(self.text.len());
         }
         Ok(true)
     }
@@ -76,11 +70,11 @@ impl JsonChunk {
             input.names.iter().enumerate().map(|(column, key)| (key.as_str(), (column, 0))).collect();
         let (mut record, mut start) = (Record::default(), 0);
         for (number, &end) in (self.first_line..).zip(&self.ends) {
-            let bytes = self.bytes.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
-            let line = Line { file: input.file(), encoding: input.encoding, number, bytes };
-            match bytes.trim_ascii() {
+            let text = self.text.get(std::mem::replace(&mut start, end)..end).unwrap_or_default();
+            let line = Line { file: input.file(), number, text };
+            match text.as_bytes().trim_ascii() {
                 [] => {}
-                text if is_comment(text) => block.ignored.add(number),
+                bytes if is_comment(bytes) => block.ignored.add(number),
                 _ if line.add_flat(&input.names, &columns, block) => {}
                 _ => match line.read(&mut columns, &mut record) {
                     Ok(()) => block.push(&record),
@@ -100,15 +94,14 @@ pub fn is_comment(line: &[u8]) -> bool {
 
 struct Line<'a> {
     file: &'a str,
-    encoding: &'static Encoding,
     number: u64,
-    bytes: &'a [u8],
+    text: &'a str,
 }
 
 impl Line<'_> {
     /// Adds the line to `block` if it needs no full parser.
     fn add_flat(&self, names: &[String], columns: &Columns<'_>, block: &mut Block) -> bool {
-        let Some(text) = line_text(self.bytes, self.encoding) else { return false };
+        let text = self.text;
         let (first, base, mut next) = (block.spans.len(), block.text.len(), 0);
         block.spans.resize(first + block.width, Span::default());
         let add = |key: &str, value: &str, kind| {
@@ -151,14 +144,13 @@ impl Line<'_> {
 
     /// The members of the line's object, in order.
     fn members<V: DeserializeOwned>(&self) -> Result<Vec<(String, V)>> {
-        let text = line_text(self.bytes, self.encoding)
-            .ok_or_else(|| invalid_text(self.file, self.number, self.encoding))?;
         let parse = |text: &str| {
             let mut parser = serde_json::Deserializer::from_str(text);
             let members = parser.deserialize_map(Members(PhantomData))?;
             parser.end().map(|()| members)
         };
-        let members = parse(text).or_else(|error| parse(&quote_non_finite(text)).map_err(|_| error));
+        let members =
+            parse(self.text).or_else(|error| parse(&quote_non_finite(self.text)).map_err(|_| error));
         let members = members.map_err(|error| {
             let cause = error.to_string().replace(" at line 1 column ", " at byte ");
             self.malformed(&format!("is not a JSON object: {}", excerpt(&cause)))

@@ -3,7 +3,6 @@
 //! It only finds where the elements end. So one that is malformed is a bad line, and does not end the import.
 //! An array of arrays, such as Home Assistant's history, is read as one.
 
-use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::ops::Range;
 
 use encoding_rs::Encoding;
@@ -11,7 +10,7 @@ use model::limits::NAME_BYTES_MAX;
 use model::{Error, Result};
 use serde_json::Value;
 
-use super::lines::transcode;
+use super::decoder::Decoder;
 use super::record::{LINE_BYTES_MAX, line_too_long};
 use super::source::{Conversion, Source};
 use crate::message::bad_line;
@@ -25,19 +24,19 @@ pub fn to_lines(
     range: Range<u64>,
     is_nested: bool,
 ) -> Result<Source> {
-    let mut text = transcode(source, encoding).take(range.end);
-    io::copy(&mut text.by_ref().take(range.start), &mut io::sink()).map_err(|cause| source.error(cause))?;
-    let mut input = BufReader::with_capacity(64 << 10, text);
+    let (mut decoder, mut text, mut start) = (Decoder::open(source, encoding), String::new(), 0_u64);
     let (out, row_depth) = (source.convert()?, 1 + usize::from(is_nested));
     let mut splitter = Splitter { file: source.name(), out, row_depth, state: State::default() };
-    loop {
-        let bytes = input.fill_buf().map_err(|cause| source.error(cause))?;
-        if bytes.is_empty() {
-            break;
-        }
-        bytes.iter().try_for_each(|byte| splitter.add(*byte))?;
-        let count = bytes.len();
-        input.consume(count);
+    while decoder.read(&mut text)? {
+        let [first, end] = [range.start, range.end]
+            .map(|at| usize::try_from(at.saturating_sub(start)).unwrap_or(usize::MAX).min(text.len()));
+        text.as_bytes()
+            .get(first..end)
+            .unwrap_or_default()
+            .iter()
+            .try_for_each(|byte| splitter.add(*byte))?;
+        start += text.len() as u64;
+        text.clear();
     }
     if splitter.state.depth > 0 {
         return Err(splitter.error("the JSON array is not closed"));

@@ -6,6 +6,7 @@ pub(super) mod block;
 pub(super) mod csv;
 mod csv_rows;
 pub(super) mod csv_table;
+pub(super) mod decoder;
 pub(super) mod influx;
 mod input;
 mod int96;

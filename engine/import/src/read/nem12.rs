@@ -46,7 +46,7 @@ pub fn to_csv(source: &Source, encoding: &'static Encoding, offset: &str) -> Res
     out.write(b"ts,nmi,suffix,unit,value,quality\n")?;
     let (mut channel, mut day) = (None::<Channel>, Day::default());
     while lines.advance()? {
-        let text = String::from_utf8_lossy(lines.bytes()).replace(['"', '\u{feff}'], "");
+        let text = lines.text().replace(['"', '\u{feff}'], "");
         let cells: Vec<&str> = text.split(',').map(str::trim).collect();
         if cells.first() != Some(&"400") {
             std::mem::take(&mut day).write(channel.as_ref(), offset, &mut out)?;

@@ -139,11 +139,6 @@ impl Source {
         })
     }
 
-    /// Whether it is a pipe that has not been read to its end.
-    pub(crate) fn is_open_pipe(&self) -> bool {
-        self.stored.pipe.lock().is_some()
-    }
-
     /// The content from its start.
     pub(crate) fn bytes(&self) -> Box<dyn Read + Send> {
         let cursor = self.cursor(0);

@@ -10,9 +10,10 @@ use tool_common::connect::ConnectArgs;
 use super::influx::{self, InfluxArgs};
 
 const AFTER_HELP: &str = "\
-Reads the whole input first to detect its format, encoding, delimiter, header, time column, time format,
+Reads the whole input first to detect its format, delimiter, header, time column, time format,
 decimal mark and NULL words, reports them on stderr, then loads the rows. If a value is ambiguous
 (01/02/2026, \"1,200\"), nothing is written and the error names the flag that resolves it.
+Text is UTF-8, unless its byte order mark or --encoding says otherwise. A file with other bytes is refused.
 
 Creates the database, the table and child tables if they are missing. Whole numbers become BIGINT, other
 numbers DOUBLE, true and false BOOL, the rest VARCHAR, as do identifiers such as 0017. Column names keep
