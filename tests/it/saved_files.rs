@@ -74,6 +74,9 @@ fn a_legacy_encoding_is_refused_before_anything_runs() {
     let error = run_file(&server, script, &[]).unwrap_err();
     assert!(error.contains("line 2, column 10") && error.contains("--encoding"), "{error}");
     assert!(run_file(&server, script, &["--encoding", "windows-1252"]).unwrap().ends_with("Köln\r\n"));
+    // The flag is no remedy for a file with a byte order mark.
+    let error = run_file(&server, b"\xef\xbb\xbfSELECT 'K\xf6ln' c;", &[]).unwrap_err();
+    assert!(error.contains("line 1, column 10") && !error.contains("--encoding"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

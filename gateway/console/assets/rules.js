@@ -3,17 +3,17 @@
 import { errorNotice, find, toast } from "./dom.js";
 
 /**
- * Recognizes the same encodings as the command line.
+ * As on the command line, a file is UTF-8 unless its byte order mark says otherwise.
  * @param {Uint8Array} bytes
  * @returns {string}
  */
-function detectEncoding(bytes) {
+function encodingOf(bytes) {
   const start = [...bytes.subarray(0, 4)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   if (/^(fffe0000|0000feff)/.test(start)) throw new Error("it is UTF-32; save it as UTF-8");
   if (start.startsWith("1f8b")) throw new Error("it is compressed with gzip; decompress it with gunzip");
-  // Without a byte order mark, the first character is ASCII.
-  if (/^(fffe|[0-7].00)/.test(start)) return "UTF-16LE";
-  return /^(feff|00[0-7].)/.test(start) ? "UTF-16BE" : "UTF-8";
+  if (/^([0-7].00|00[0-7].)/.test(start)) throw new Error("it is UTF-16 without a byte order mark; save it as UTF-8");
+  if (start.startsWith("fffe")) return "UTF-16LE";
+  return start.startsWith("feff") ? "UTF-16BE" : "UTF-8";
 }
 
 /**
@@ -26,7 +26,7 @@ async function readText(file, bytesMax) {
   if (file.size === 0) throw new Error("it is empty");
   if (file.size > 2 * bytesMax + 2) throw new Error(`it is larger than ${bytesMax >> 20} MiB; import fewer chains`);
   const bytes = new Uint8Array(await file.arrayBuffer());
-  const encoding = detectEncoding(bytes);
+  const encoding = encodingOf(bytes);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {

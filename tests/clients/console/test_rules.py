@@ -1,6 +1,5 @@
 """Rule chains, queues, alarms and streams."""
 
-import codecs
 import json
 import re
 from pathlib import Path
@@ -82,8 +81,10 @@ def test_a_chain_is_imported_fed_and_edited(page, sql, new_database, screenshot)
     expect(page.get_by_role("alert")).to_contain_text("not valid UTF-8 at line 2, column 3")
     choose(b"")
     expect(page.get_by_role("alert")).to_contain_text("it is empty")
-    for mark, encoding in [(codecs.BOM_UTF8, "utf-8"), (b"", "utf-16-be"), (codecs.BOM_UTF16_LE, "utf-16-le")]:
-        choose(mark + (EXAMPLE + encoding).replace("\n", "\r\n").encode(encoding))
+    choose(EXAMPLE.encode("utf-16-be"))
+    expect(page.get_by_role("alert")).to_contain_text("UTF-16 without a byte order mark")
+    for encoding in ["utf-8", "utf-16-be", "utf-16-le"]:
+        choose(("\ufeff" + EXAMPLE + encoding).replace("\n", "\r\n").encode(encoding))
         expect(page.get_by_label("Or paste")).to_have_value(EXAMPLE + encoding)
     page.get_by_label("Or paste").fill(EXAMPLE)
     screenshot(page, "rules")

@@ -1,4 +1,4 @@
-//! Reads a small text file whole, in any encoding that editors save.
+//! Reads a small text file whole, as UTF-8 or in the encoding of its byte order mark.
 
 use std::io::{self, Read};
 

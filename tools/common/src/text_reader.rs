@@ -2,11 +2,11 @@
 
 use std::io::{ErrorKind, Read};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use model::{Code, Error, Place, Result};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Bytes needed to recognise an encoding.
+/// Bytes needed to recognise a byte order mark, or a file that is not read.
 const SIGNATURE_BYTES: usize = 4;
 
 /// Decodes a stream to UTF-8. Invalid bytes are an error and are never replaced.
@@ -15,15 +15,29 @@ pub struct TextReader<'a, R> {
     name: &'a str,
     encoding: Option<&'static Encoding>,
     decoder: Option<Decoder>,
+    has_mark: bool,
     position: Position,
     /// Set at the end of the input or at invalid bytes, and returned after the text before them.
     end: Option<Result<()>>,
 }
 
 impl<'a, R: Read> TextReader<'a, R> {
-    /// `name` is for errors. Without `encoding` the input is UTF-8 or UTF-16. A byte order mark overrides it.
+    /// `name` is for errors. Without `encoding` the input is UTF-8. A byte order mark overrides it.
     pub fn new(input: R, name: &'a str, encoding: Option<&'static Encoding>) -> Self {
-        Self { input, name, encoding, decoder: None, position: Position::default(), end: None }
+        Self {
+            input,
+            name,
+            encoding,
+            decoder: None,
+            has_mark: false,
+            position: Position::default(),
+            end: None,
+        }
+    }
+
+    /// Whether a byte order mark has chosen the encoding.
+    pub fn has_mark(&self) -> bool {
+        self.has_mark
     }
 
     /// Blocks until some text is available. `None` at the end.
@@ -34,7 +48,11 @@ impl<'a, R: Read> TextReader<'a, R> {
         let bytes = self.read_at_least(if self.decoder.is_none() { SIGNATURE_BYTES } else { 1 })?;
         let mut decoder = match self.decoder.take() {
             Some(decoder) => decoder,
-            None => self.detect(&bytes)?.new_decoder(),
+            None => {
+                self.check_start(&bytes)?;
+                self.has_mark = Encoding::for_bom(&bytes).is_some();
+                self.encoding.unwrap_or(UTF_8).new_decoder()
+            }
         };
         let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
         let mut text = String::with_capacity(room.unwrap_or_default());
@@ -71,7 +89,8 @@ impl<'a, R: Read> TextReader<'a, R> {
         Ok(bytes)
     }
 
-    fn detect(&self, start: &[u8]) -> Result<&'static Encoding> {
+    /// Names files that would otherwise get a misleading error.
+    fn check_start(&self, start: &[u8]) -> Result<()> {
         let unsupported =
             |what, hint| Err(Error::not_supported(format!("{} is {what}", self.name)).hint(hint));
         match (start, self.encoding) {
@@ -79,11 +98,10 @@ impl<'a, R: Read> TextReader<'a, R> {
                 unsupported("UTF-32", "save the file as UTF-8")
             }
             ([0x1F, 0x8B, ..], _) => unsupported("compressed with gzip", "decompress it with gunzip"),
-            (_, Some(encoding)) => Ok(encoding),
-            // SQL and TOML begin with an ASCII character.
-            ([1..=0x7F, 0, ..], None) => Ok(UTF_16LE),
-            ([0, 1..=0x7F, ..], None) => Ok(UTF_16BE),
-            _ => Ok(UTF_8),
+            ([1..=0x7F, 0, ..] | [0, 1..=0x7F, ..], None) => {
+                unsupported("UTF-16 without a byte order mark", "save the file as UTF-8")
+            }
+            _ => Ok(()),
         }
     }
 }
@@ -126,12 +144,16 @@ mod tests {
     #[test]
     fn unicode_is_decoded_wherever_a_read_ends() {
         let text = "a = 'größe 😀'\r\n";
-        for saved in [text.to_owned(), format!("\u{feff}{text}")] {
-            let utf16 = |order: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(order).collect::<Vec<_>>();
-            for bytes in [saved.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
-                for cut in 0..bytes.len() {
-                    assert_eq!(read(bytes[..cut].chain(&bytes[cut..])).unwrap(), text);
-                }
+        let marked = format!("\u{feff}{text}");
+        let utf16 = |order: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(order).collect::<Vec<_>>();
+        for bytes in [
+            text.as_bytes().to_vec(),
+            marked.clone().into_bytes(),
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+        ] {
+            for cut in 0..bytes.len() {
+                assert_eq!(read(bytes[..cut].chain(&bytes[cut..])).unwrap(), text);
             }
         }
     }
@@ -142,6 +164,8 @@ mod tests {
             (&b"a\r\nb\rgr\xf6\xdfe"[..], "not valid UTF-8; at f, line 3, column 3"),
             (b"abcd\xc3", "not valid UTF-8; at f, line 1, column 5"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
+            (b"a\0b\0", "UTF-16 without a byte order mark"),
+            (b"\xff\xfea\0\0\xdc", "not valid UTF-16LE; at f, line 1, column 2"),
             (b"\x1f\x8b\x08\0", "gzip"),
         ] {
             let error = read(bytes).unwrap_err().to_string();

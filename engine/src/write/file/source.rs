@@ -4,20 +4,19 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Component, Path};
 
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 use model::{Code, Error, Result};
 use query::insert::file::{Row, RowParser};
 use rustix::fs::{Mode, OFlags};
 
 const READ_BYTES: u64 = 64 << 10;
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// An open file, and what has been read of it.
 pub(super) struct Source {
     file: File,
     parser: RowParser,
-    /// The start of a character whose end has not been read yet.
-    undecoded: Vec<u8>,
-    is_at_start: bool,
+    /// Reads UTF-8, unless a byte order mark says otherwise.
+    decoder: Decoder,
     has_ended: bool,
 }
 
@@ -53,13 +52,7 @@ impl Source {
             Error::text(Code::InvalidParameters, format!("cannot read the file: path={path} cause={cause}"))
                 .hint("the path is on the server, relative to its insert_file_dir, and must not be a symbolic link")
         })?;
-        Ok(Self {
-            file,
-            parser: RowParser::new(path),
-            undecoded: Vec::new(),
-            is_at_start: true,
-            has_ended: false,
-        })
+        Ok(Self { file, parser: RowParser::new(path), decoder: UTF_8.new_decoder(), has_ended: false })
     }
 
     /// The next chunk of rows, which may be empty. `None` after the last.
@@ -67,20 +60,20 @@ impl Source {
         if self.has_ended {
             return Ok(None);
         }
-        let read = (&self.file).take(READ_BYTES).read_to_end(&mut self.undecoded).map_err(|cause| {
+        let mut bytes = Vec::new();
+        let read = (&self.file).take(READ_BYTES).read_to_end(&mut bytes).map_err(|cause| {
             self.parser.at_current_line(Error::text(Code::Io, format!("cannot read the file: cause={cause}")))
         })?;
         self.has_ended = read == 0;
-        let text = self.undecoded.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        let is_first = std::mem::take(&mut self.is_at_start);
-        let rows =
-            self.parser.read(text.strip_prefix(BYTE_ORDER_MARK).filter(|_| is_first).unwrap_or(text))?;
-        let decoded = text.len();
-        self.undecoded.drain(..decoded);
-        // A character has at most four bytes.
-        if self.undecoded.len() > if self.has_ended { 0 } else { 3 } {
-            let error = Error::text(Code::InvalidEncoding, "the text is not valid UTF-8")
-                .hint("save the file as UTF-8");
+        let room = self.decoder.max_utf8_buffer_length_without_replacement(read);
+        let mut text =
+            String::with_capacity(room.ok_or_else(|| Error::internal("a chunk of text is too long"))?);
+        let (result, _) =
+            self.decoder.decode_to_string_without_replacement(&bytes, &mut text, self.has_ended);
+        let rows = self.parser.read(&text)?;
+        if result != DecoderResult::InputEmpty {
+            let message = format!("the text is not valid {}", self.decoder.encoding().name());
+            let error = Error::text(Code::InvalidEncoding, message).hint("save the file as UTF-8");
             return Err(self.parser.at_current_line(error));
         }
         if self.has_ended { self.parser.finish().map(Some) } else { Ok(Some(rows.unwrap_or_default())) }

@@ -45,7 +45,7 @@ pub struct SqlArgs {
     /// Run the statements in this file; `-` is stdin
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub file: Option<String>,
-    /// Encoding of the file or stdin, such as windows-1252 [default: UTF-8 or UTF-16]
+    /// Encoding of the file or stdin, such as windows-1252; a byte order mark overrides it [default: UTF-8]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding, conflicts_with = "statements")]
     pub encoding: Option<&'static Encoding>,
     /// SQL mode: tdengine or standard; `SET sql_dialect` changes it

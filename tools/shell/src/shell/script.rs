@@ -76,15 +76,15 @@ fn read(
     dialect: SqlDialect,
     mut each: impl FnMut(Statement) -> Result<()>,
 ) -> Result<()> {
-    let with_hint = |error: Error| match error.code() {
-        Code::InvalidEncoding => {
+    let with_hint = |error: Error, has_mark: bool| match error.code() {
+        Code::InvalidEncoding if !has_mark => {
             error.hint("save it as UTF-8, or name its encoding, as in --encoding windows-1252")
         }
         _ => error,
     };
     let mut reader = TextReader::new(input, name, encoding);
     let mut splitter = Splitter::new(dialect);
-    while let Some(chunk) = reader.next_chunk().map_err(with_hint)? {
+    while let Some(chunk) = reader.next_chunk().map_err(|error| with_hint(error, reader.has_mark()))? {
         splitter.add(&chunk).into_iter().try_for_each(&mut each)?;
         if let Some(start) = splitter.overlong() {
             return Err(

@@ -18,7 +18,7 @@ pub(super) fn sidecar(file: &Path) -> Option<Sidecar> {
         .then(|| Sidecar { path: path.display().to_string(), schema: read_json(&path, SIDECAR_BYTES_MAX) })
 }
 
-/// Reads a schema or an index in any encoding that editors save. The error is the cause, as text.
+/// Reads a schema or an index as UTF-8 or by its byte order mark. The error is the cause, as text.
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path, bytes_max: usize) -> Result<T, String> {
     let (name, mut text) = (path.display().to_string(), String::new());
     let mut reader = TextReader::new(File::open(path).map_err(|cause| cause.to_string())?, &name, None);
