@@ -191,6 +191,12 @@ for (const type of ["dragover", "dragleave", "drop"]) {
 }
 form.addEventListener("input", ({ target }) => {
   if (target instanceof HTMLInputElement && target.name === "tags") guessesTags = false;
+  if (target instanceof HTMLSelectElement && target.name === "encoding") {
+    // The columns may get other names.
+    for (const select of form.querySelectorAll("select")) if (select.name === "ts") select.value = "";
+    showColumns([], []);
+    guessesTags = true;
+  }
   if (!file) return;
   restart();
   previewTimer = setTimeout(() => run(false), PREVIEW_DELAY_MS);

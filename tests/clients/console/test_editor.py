@@ -177,6 +177,31 @@ def test_from_a_file_to_a_table(sized_page, screenshot):
     expect(cells(page)).to_have_text(["96", "1152", "2026-01-12 23:00:00.000", "<b>ok</b>"])
 
 
+def test_an_upload_is_imported_in_the_chosen_encoding(page, plant):
+    rows = [f"2026-01-13 {hour:02}:00;{hour},5;{site}" for hour in range(24) for site in ["Třebíč", "Plzeň"]]
+    content = "\r\n".join(["čas;spotřeba;město", *rows]).encode("cp1250")
+    page.goto("/console/query/upload?database=plant")
+    page.get_by_label("Choose a file").set_input_files({"name": "cz.csv", "mimeType": "text/csv", "buffer": content})
+    report, encoding = page.get_by_role("region", name="Report"), page.locator("select[name=encoding]")
+    expect(report).to_contain_text("line=1 is not valid UTF-8")
+    expect(report).to_contain_text("under Encoding")
+    expect(report).not_to_contain_text("--encoding")
+    expect(button(page, "Import")).to_be_disabled()
+
+    # The tag of a wrong choice does not stay.
+    encoding.select_option("windows-1252")
+    expect(page.get_by_role("checkbox", name="mìsto")).to_be_checked()
+    encoding.select_option("windows-1250")
+    expect(page.get_by_role("checkbox", name="město")).to_be_checked()
+    button(page, "Import").click()
+    expect(report).to_contain_text("Imported 48 rows into plant.cz")
+    page.get_by_role("link", name="Query the table").click()
+    expect(page.locator(".sql-keyword").first).to_have_text("SELECT")
+    editor(page).fill("SELECT count(`spotřeba`) FROM plant.cz WHERE `město` = 'Třebíč'")
+    button(page, "Run").click()
+    expect(cells(page)).to_have_text(["24"])
+
+
 def upload(client, content, **fields):
     file = client.session.post(f"{client.base}/query/upload/file?name=f", content).json()
     return client.session.post(f"{client.base}/query/upload/run", file | {"database": "plant", "write": "1"} | fields)

@@ -125,6 +125,10 @@ impl Job {
         let mut report = recorder.report.into_inner();
         match imported {
             Ok(mut summary) => (report.error, report.summary) = (summary.error.take(), Some(summary)),
+            Err(error) if error.code() == Code::InvalidEncoding => {
+                report.error =
+                    Some(error.hint("choose the file's encoding under Encoding, or correct the line"));
+            }
             Err(error) => report.error = Some(error),
         }
         (report, recorder.suggested.into_inner())

@@ -8,6 +8,32 @@ use crate::internal;
 use crate::ui::{self, Section};
 use crate::web::Operator;
 
+/// A byte order mark overrides the choice.
+const ENCODINGS: &[(&str, &str)] = &[
+    ("", "UTF-8"),
+    ("windows-1252", "Western European (windows-1252)"),
+    ("iso-8859-15", "Western European (iso-8859-15)"),
+    ("macintosh", "Western European (macintosh)"),
+    ("windows-1250", "Central European (windows-1250)"),
+    ("iso-8859-2", "Central European (iso-8859-2)"),
+    ("windows-1257", "Baltic (windows-1257)"),
+    ("windows-1251", "Cyrillic (windows-1251)"),
+    ("koi8-r", "Cyrillic (koi8-r)"),
+    ("windows-1253", "Greek (windows-1253)"),
+    ("windows-1254", "Turkish (windows-1254)"),
+    ("windows-1255", "Hebrew (windows-1255)"),
+    ("windows-1256", "Arabic (windows-1256)"),
+    ("windows-874", "Thai (windows-874)"),
+    ("windows-1258", "Vietnamese (windows-1258)"),
+    ("gb18030", "Simplified Chinese (gb18030)"),
+    ("big5", "Traditional Chinese (big5)"),
+    ("shift_jis", "Japanese (shift_jis)"),
+    ("euc-jp", "Japanese (euc-jp)"),
+    ("euc-kr", "Korean (euc-kr)"),
+    ("utf-16le", "UTF-16LE"),
+    ("utf-16be", "UTF-16BE"),
+];
+
 pub(super) async fn page(operator: Operator) -> Response {
     let content = html! {
         div.breadcrumb { a href=(Section::Query.path()) { "Query" } }
@@ -43,6 +69,7 @@ fn form(operator: &Operator) -> Markup {
             }
             datalist #databases { @for name in &databases { option value=(name) {} } }
             label { "Table" input name="table" required autocomplete="off" autocapitalize="none"; }
+            (choice("Encoding", "encoding", ENCODINGS))
             (time_column("Time column", "Detected"))
             label {
                 (title("Time zone", "tz"))
@@ -72,7 +99,6 @@ fn more_options() -> Markup {
             (choice("Repeated hour", "repeated-hour", &[("", "By the order of lines"), ("first", "Before the clock change"), ("second", "After the clock change")]))
             (text("Delimiter", "delimiter", "Detected, or a character, or tab"))
             (choice("Decimal mark", "decimal", &[("", "Detected"), (".", "Point"), (",", "Comma")]))
-            (text("Encoding", "encoding", "Detected, or such as windows-1252"))
             (text("Header line", "header-line", "Detected, or its number; 0 for none"))
             (text("Excel sheet", "sheet", "The first"))
             (text("Text for NULL", "null", "Such as -999"))
