@@ -7,13 +7,12 @@
 //!
 //! 1. [`agent`]: the login and the errors of InfluxDB's clients and other metric agents.
 //! 2. `server`, `origin`, `body`: serve connections, check requests and read their bodies.
-//! 3. `socket`, `unread`, `departure`, `bad_head`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a
-//!    connection, a request, a result and a WebSocket.
+//! 3. `socket`, `unread`, `departure`, `auth`, `params`, `response`, `batch`, `fragmenter`: the parts of a connection,
+//!    a request, a result and a WebSocket.
 //! 4. `state`: the settings and services that handlers get.
 
 pub mod agent;
 mod auth;
-mod bad_head;
 mod batch;
 mod body;
 mod departure;

@@ -51,11 +51,7 @@ pub fn with_note(mut response: Response, note: &str) -> Response {
 
 /// An error response for requests that reach no protocol.
 pub fn refusal(status: StatusCode, error: &Error) -> Response {
-    json(status, refusal_body(error))
-}
-
-pub(crate) fn refusal_body(error: &Error) -> String {
-    serde_json::json!({ "code": error.code().number(), "desc": describe(error) }).to_string()
+    json(status, serde_json::json!({ "code": error.code().number(), "desc": describe(error) }).to_string())
 }
 
 /// The message, place and hint of an error, for protocols that carry its code in a separate field.

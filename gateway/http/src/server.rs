@@ -26,13 +26,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::bad_head::{Explained, HEAD_BYTES_MAX};
 use crate::departure::{Departure, HideDeparture};
 use crate::response::refusal;
 use crate::socket::Socket;
 use crate::state::Settings;
 use crate::unread::CountUnread;
 
+/// The request line and headers.
+const HEAD_BYTES_MAX: usize = 64 << 10;
 /// Connections beyond the limit that are being told so. Further ones are closed without a response.
 const REFUSALS_MAX: usize = 32;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -134,8 +135,7 @@ impl Connection {
         let mut builder = http1::Builder::new();
         // This timeout also covers the idle time between requests.
         builder.timer(TokioTimer::new()).header_read_timeout(self.timeout).max_header_size(HEAD_BYTES_MAX);
-        let socket = TokioIo::new(Explained::new(socket));
-        let mut connection = pin!(builder.serve_connection(socket, service).with_upgrades());
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service).with_upgrades());
         tokio::select! {
             result = connection.as_mut() => return result.map_err(io::Error::other),
             () = shutting_down(self.engine.as_deref()) => connection.as_mut().graceful_shutdown(),
