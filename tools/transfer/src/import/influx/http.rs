@@ -5,19 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use client::{pem, verifier_trusting};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
-use hyper::{Request, StatusCode};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use model::{Code, Error, Result};
+use reqwest::header::AUTHORIZATION;
+use reqwest::redirect::Policy;
+use reqwest::{Client, Response, StatusCode};
 use serde::Deserialize;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
-use url::form_urlencoded::Serializer;
 
 use super::address::Address;
 
@@ -70,22 +64,26 @@ struct Outcome {
 /// One database of InfluxDB.
 pub(super) struct Influx {
     pub address: Address,
-    client: Client<HttpsConnector<HttpConnector>, String>,
+    client: Client,
 }
 
 impl Influx {
     pub fn new(address: Address, ca_file: Option<&Path>) -> Result<Self> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        tcp.set_keepalive(Some(KEEPALIVE));
-        let builder = HttpsConnectorBuilder::new().with_tls_config(tls_config(address.is_tls, ca_file)?);
-        let client = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
+        let builder = Client::builder()
+            .use_preconfigured_tls(tls_config(address.is_tls, ca_file)?)
+            // The login goes only to the host in the URL.
+            .no_proxy()
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(SILENCE_MAX)
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .build(builder.https_or_http().enable_http1().wrap_connector(tcp));
-        Ok(Self { address, client })
+            .tcp_keepalive(KEEPALIVE)
+            // reqwest's own limits would end a long query after an outage of 30 s.
+            .tcp_keepalive_interval(None)
+            .tcp_keepalive_retries(None);
+        #[cfg(target_os = "linux")]
+        let builder = builder.tcp_user_timeout(None);
+        Ok(Self { address, client: builder.build().map_err(Error::internal)? })
     }
 
     /// The whole answer to a query with few rows.
@@ -110,10 +108,9 @@ impl Influx {
 
     async fn start(&self, query: &str, columns: usize) -> Result<Answer<'_>> {
         let url = self.address.shown.as_str();
-        let sent = timeout(SILENCE_MAX, self.client.request(self.request(query, columns)?)).await;
-        let response = sent.map_err(|cause| lost(url, &cause))?.map_err(|cause| lost(url, &cause))?;
+        let response = self.send(query, columns).await?;
         let status = response.status();
-        let mut answer = Answer { body: response.into_body(), chunks: Chunks::new(url) };
+        let mut answer = Answer { response, chunks: Chunks::new(url) };
         if !status.is_success() {
             // A proxy's own page is not shown, because it could repeat the login.
             let line = answer.line().await.ok().flatten();
@@ -124,21 +121,24 @@ impl Influx {
         Ok(answer)
     }
 
-    fn request(&self, query: &str, columns: usize) -> Result<Request<String>> {
-        let form = Serializer::new(String::new())
-            .append_pair("db", &self.address.database)
-            .append_pair("q", query)
-            .append_pair("epoch", "ns")
-            .append_pair("chunked", "true")
-            .append_pair("chunk_size", &CHUNK_VALUES.div_ceil(columns + 1).to_string())
-            .finish();
-        let mut request = Request::post(self.address.endpoint.as_str())
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        if let Some(login) = &self.address.authorization {
+    async fn send(&self, query: &str, columns: usize) -> Result<Response> {
+        let Address { shown: url, endpoint, database, authorization, .. } = &self.address;
+        let chunk_size = CHUNK_VALUES.div_ceil(columns + 1).to_string();
+        let mut request = self.client.post(endpoint.as_str()).form(&[
+            ("db", database.as_str()),
+            ("q", query),
+            ("epoch", "ns"),
+            ("chunked", "true"),
+            ("chunk_size", chunk_size.as_str()),
+        ]);
+        if let Some(login) = authorization {
             request = request.header(AUTHORIZATION, login.as_str());
         }
-        request.body(form).map_err(|cause| {
-            Error::with(Code::InvalidParameters, format!("url={} cause={cause}", self.address.shown))
+        request.send().await.map_err(|cause| {
+            if !cause.is_builder() {
+                return lost(url, &cause);
+            }
+            Error::with(Code::InvalidParameters, format!("url={url} cause={}", root_cause(&cause)))
                 .hint("percent-encode the special characters of the URL")
         })
     }
@@ -146,7 +146,7 @@ impl Influx {
 
 /// An answer that is being received. Dropping it cancels the query.
 pub(super) struct Answer<'a> {
-    body: Incoming,
+    response: Response,
     chunks: Chunks<'a>,
 }
 
@@ -177,11 +177,9 @@ impl Answer<'_> {
             if let Some(line) = self.chunks.take_line()? {
                 return Ok(Some(line));
             }
-            let frame = timeout(SILENCE_MAX, self.body.frame()).await.map_err(|cause| lost(url, &cause))?;
-            let Some(frame) = frame else { return Ok(None) };
-            if let Some(data) = frame.map_err(|cause| lost(url, &cause))?.data_ref() {
-                self.chunks.bytes.extend_from_slice(data);
-            }
+            let data = self.response.chunk().await.map_err(|cause| lost(url, &cause))?;
+            let Some(data) = data else { return Ok(None) };
+            self.chunks.bytes.extend_from_slice(&data);
         }
     }
 }
@@ -246,13 +244,20 @@ pub(super) fn unexpected(what: &str, url: &str) -> Error {
         .hint("check that the URL is that of InfluxDB 1")
 }
 
-fn lost(url: &str, mut cause: &dyn std::error::Error) -> Error {
-    // The outer errors of hyper only name the stage that failed.
+/// The outer errors of reqwest only name the stage that failed.
+fn root_cause(mut cause: &dyn std::error::Error) -> String {
     while let Some(source) = cause.source() {
         cause = source;
     }
-    Error::text(Code::Unreachable, format!("cannot read from InfluxDB: url={url} cause={cause}"))
-        .hint("check the URL and that InfluxDB is running; for a private CA, pass --influx-ca")
+    cause.to_string()
+}
+
+fn lost(url: &str, cause: &reqwest::Error) -> Error {
+    Error::text(
+        Code::Unreachable,
+        format!("cannot read from InfluxDB: url={url} cause={}", root_cause(cause)),
+    )
+    .hint("check the URL and that InfluxDB is running; for a private CA, pass --influx-ca")
 }
 
 fn rejected(url: &str, status: StatusCode, cause: Option<String>) -> Error {
@@ -282,6 +287,7 @@ fn failed(url: &str, cause: &str) -> Error {
         .hint(hint)
 }
 
+/// reqwest's own verifier would refuse a self-signed certificate that is marked as a CA, as OpenSSL makes them.
 fn tls_config(is_tls: bool, ca_file: Option<&Path>) -> Result<ClientConfig> {
     #[allow(deprecated, reason = "ring lacks post-quantum key exchange; the SDK uses it as well")]
     let provider = rustls::crypto::ring::default_provider();
