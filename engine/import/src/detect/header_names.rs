@@ -3,9 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use model::limits::NAME_BYTES_MAX;
+use model::{Code, Error, Result};
 use text::formula;
 
-use super::names::{TimeName, numbered};
+use super::names::{TimeName, label, numbered};
 use crate::message::list;
 use crate::options::Options;
 use crate::read::Input;
@@ -28,28 +29,36 @@ fn by_cells(layout: &CsvLayout, names: Vec<String>) -> Vec<String> {
     number_repeats(with_row_below(layout, &names).or_else(|| with_row_above(layout, &names)).unwrap_or(names))
 }
 
-/// Ignores the second header row if the table or the flags use the names without it, which earlier releases gave.
-pub fn keep_known(input: &mut Input, args: &Options, table: Option<&Table>) {
-    let Some(layout) = input.csv().filter(|layout| layout.has_header && args.plan.columns.is_empty()) else {
-        return;
-    };
+/// Refuses to add a column such as `Out_T` to a table that has it as `Out`, as earlier releases named it.
+pub fn check_stored(input: &Input, args: &Options, table: &Table) -> Result<()> {
+    let Some(layout) = input.csv().filter(|layout| layout.has_header) else { return Ok(()) };
     let mut plain = of_one_row(layout, args.raw_text || input.sheet.is_some());
     if !layout.upper_words.is_empty() {
         plain = by_cells(layout, plain);
-    } else if layout.below.used() == 0 {
-        return;
+    } else if layout.below.used() == 0 || !repeated(&plain).is_empty() {
+        return Ok(());
     }
-    let stored = table.into_iter().flat_map(|table| table.columns.iter().chain(&table.tags));
-    let known = stored.map(|column| &column.name).chain(&args.tags).chain(&args.ts);
-    let known: HashSet<_> = known.map(|name| name.to_lowercase()).collect();
-    let label = |(column, name): (usize, &String)| {
-        if name.is_empty() { numbered(column) } else { name.to_lowercase() }
+    let labels = Vec::from_iter((0..input.names.len()).map(|column| label(input, column).to_lowercase()));
+    let stored = table.columns.iter().skip(1).chain(&table.tags);
+    let stored: HashSet<_> = stored.map(|column| column.name.to_lowercase()).collect();
+    let plan_line = |(column, (name, joined)): (usize, (String, &String))| {
+        let name = if name.is_empty() { numbered(column) } else { name };
+        let is_planned =
+            input.choice(column).is_some_and(|choice| choice.is_skipped || choice.name.is_some());
+        let is_unfilled = stored.contains(&name.to_lowercase()) && !labels.contains(&name.to_lowercase());
+        (is_unfilled && !is_planned && !stored.contains(joined))
+            .then(|| format!("{:?} = {{ name = {name:?} }}", input.name(column)))
     };
-    let count =
-        |names: &[String]| names.iter().enumerate().map(label).filter(|name| known.contains(name)).count();
-    if repeated(&plain).is_empty() && count(&plain) > count(&input.names) {
-        input.names = plain;
+    let lines = Vec::from_iter(plain.into_iter().zip(&labels).enumerate().filter_map(plan_line));
+    if lines.is_empty() {
+        return Ok(());
     }
+    let text =
+        format!("{} names its columns in two rows, but {} has the names of one row", input.file(), args.into);
+    Err(Error::text(Code::InvalidColumn, text).hint(format!(
+        "pass a --plan that names the table's columns, with each of these on a line below [columns]: {}",
+        lines.join("; ")
+    )))
 }
 
 fn of_one_row(layout: &CsvLayout, raw_text: bool) -> Vec<String> {

@@ -78,13 +78,12 @@ pub(super) fn columns(
 }
 
 fn in_layout(
-    mut input: Input,
+    input: Input,
     args: &mut Options,
     table: Option<&Table>,
     notes: &mut Vec<String>,
 ) -> Result<Detected> {
     notes.extend(influx::apply_zone(&input, args)?);
-    header_names::keep_known(&mut input, args, table);
     let has = |name: &str| names::position(input.names.iter(), name).is_some();
     let tags: Vec<&client::Column> = table.map_or_else(Vec::new, |table| {
         table.tags.iter().filter(|tag| has(&tag.name) || !table.is_hidden(tag)).collect()
@@ -136,6 +135,9 @@ fn assign_roles(
     input.time_parts = names::of_flag(&input, &args.origin("ts"), &args.ts)?;
     let tags = names::of_flag(&input, &args.origin("tags"), &args.tags)?;
     choices::apply(&mut input, args)?;
+    if let Some(table) = table {
+        header_names::check_stored(&input, args, table)?;
+    }
     let mut profile = Profile::of(&input, args, &tags)?;
     notes.extend(input.csv().and_then(header_names::repeats_note));
     let mut ignored = side_by_side::select(&mut input, &profile)?;

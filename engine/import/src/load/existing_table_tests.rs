@@ -57,12 +57,31 @@ fn has(said: &str, expected: &str) {
 }
 
 #[test]
-fn a_table_keeps_the_names_that_it_got_from_one_header_row() {
+fn a_table_with_the_names_of_one_header_row_needs_a_plan() {
     let file = "Time,Out,,Wind\n,T,H,kmh\n2026-01-01,1,2,3\n";
-    for [first, second, third] in [["Out", "column_3", "Wind"], ["Out_T", "Out_H", "Wind_kmh"]] {
-        let stored = table(&[("Time", Timestamp), (first, BigInt), (second, BigInt), (third, BigInt)], &[]);
-        has(&load(&stored, &[], file, ""), &stored.definition(99));
-    }
+    let named = |[first, second, third]: [&str; 3]| {
+        table(&[("Time", Timestamp), (first, BigInt), (second, BigInt), (third, BigInt)], &[])
+    };
+    let joined = named(["Out_T", "Out_H", "Wind_kmh"]);
+    has(&load(&joined, &[], file, ""), &joined.definition(99));
+
+    let stored = named(["Out", "column_3", "Wind"]);
+    let extended = |columns: &str| -> model::Result<String> {
+        let args = Options::parse(TableName { database: "d".into(), table: "t".into() }, &[]).unwrap();
+        let mut args = args.with_plan("p", &format!("[columns]\n{columns}")).unwrap();
+        let source = Source::from_pipe("f", Cursor::new(file.as_bytes().to_vec())).unwrap();
+        source.to_file().unwrap();
+        let input = detect::open(source, &args, &mut Vec::new()).unwrap();
+        let detected = detect::columns(input, &mut args, Some(&stored), &mut Vec::new())?;
+        Ok(new_table::extended(&detected, &args, &stored)?.definition(99))
+    };
+    let lines =
+        r#""Out_T" = { name = "Out" }; "Out_H" = { name = "column_3" }; "Wind_kmh" = { name = "Wind" }"#;
+    has(extended("").unwrap_err().help(), lines);
+    assert_eq!(extended(&lines.replace("; ", "\n")).unwrap(), stored.definition(99));
+    // A plan must decide about each column.
+    let partial = extended("Out_T = { name = 'Out' }\nOut_H = 'skip'\nWind_kmh = 'BIGINT'").unwrap_err();
+    has(partial.help(), r#"[columns]: "Wind_kmh" = { name = "Wind" }"#);
 }
 
 #[test]
