@@ -6,7 +6,7 @@
 //! Each module imports only those after it:
 //!
 //! 1. [`json`], [`csv`]: the formats.
-//! 2. `cell`, [`formula`]: the text of one value.
+//! 2. `cell`, [`formula`], [`time`]: the text of one value.
 
 // Cargo would report it as unused.
 use workspace_hack as _;
@@ -15,6 +15,7 @@ mod cell;
 pub mod csv;
 pub mod formula;
 pub mod json;
+pub mod time;
 
 pub use self::cell::{Style, cell};
 

@@ -3,6 +3,7 @@
 use model::{Precision, Zone, format_timestamp};
 
 use super::value::write_unescaped;
+use crate::time::{self, civil_date, clock, fill};
 
 const SECONDS_PER_DAY: i64 = 86_400;
 /// The seconds of the years 0001 to 9999.
@@ -16,20 +17,17 @@ pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &
         Precision::Us => (ticks.div_euclid(1_000_000), ticks.rem_euclid(1_000_000)),
         Precision::Ns => (ticks.div_euclid(1_000_000_000), ticks.rem_euclid(1_000_000_000)),
     };
-    let offset = i64::from(zone.offset_at(seconds) / 60 * 60);
-    let seconds = seconds + offset;
-    if offset.abs() >= SECONDS_PER_DAY || !FOUR_DIGIT_YEARS.contains(&seconds) {
+    let offset = zone.offset_at(seconds) / 60 * 60;
+    let seconds = seconds + i64::from(offset);
+    if i64::from(offset).abs() >= SECONDS_PER_DAY || !FOUR_DIGIT_YEARS.contains(&seconds) {
         return write_unescaped(&format_timestamp(ticks, precision, zone), out);
     }
-    let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
-    let time = seconds.rem_euclid(SECONDS_PER_DAY);
+    let (year, month, day) = civil_date(seconds.div_euclid(SECONDS_PER_DAY));
     let mut text = *b"\"0000-00-00T00:00:00.";
     fill(&mut text[1..5], year);
     fill(&mut text[6..8], month);
     fill(&mut text[9..11], day);
-    fill(&mut text[12..14], time / 3_600);
-    fill(&mut text[15..17], time / 60 % 60);
-    fill(&mut text[18..20], time % 60);
+    text[12..20].copy_from_slice(&clock(seconds.rem_euclid(SECONDS_PER_DAY)));
     out.extend_from_slice(&text);
     let digits = &mut [0; 9][..precision.digits()];
     fill(digits, fraction);
@@ -37,31 +35,8 @@ pub(super) fn write_rfc3339(ticks: i64, precision: Precision, zone: Zone, out: &
     if offset == 0 {
         return out.extend_from_slice(b"Z\"");
     }
-    let mut text = if offset < 0 { *b"-00:00\"" } else { *b"+00:00\"" };
-    fill(&mut text[1..3], offset / 3_600);
-    fill(&mut text[4..6], offset / 60 % 60);
-    out.extend_from_slice(&text);
-}
-
-/// The year, month and day that are `days` after 1970-01-01. It counts years from March, so that a leap day comes last.
-const fn date(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    if month < 10 { (era * 400 + year, month + 3, day) } else { (era * 400 + year + 1, month - 9, day) }
-}
-
-/// Writes the last decimal digits of `value`, with leading zeros.
-#[inline]
-fn fill(digits: &mut [u8], value: i64) {
-    let mut rest = value.unsigned_abs();
-    for digit in digits.iter_mut().rev() {
-        *digit = b'0' + (rest % 10) as u8;
-        rest /= 10;
-    }
+    let [sign, h0, h1, colon, m0, m1, ..] = time::offset(offset);
+    out.extend_from_slice(&[sign, h0, h1, colon, m0, m1, b'"']);
 }
 
 #[cfg(test)]

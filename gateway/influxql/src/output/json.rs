@@ -90,15 +90,14 @@ impl Json {
         (self.is_new_series, self.open_rows) = (false, Some(0));
     }
 
-    fn write_time(&mut self, time_ns: i64, out: &mut Vec<u8>) -> Result<()> {
+    fn write_time(&mut self, time_ns: i64, out: &mut Vec<u8>) {
         if let Some(unit_ns) = self.format.epoch_ns {
             write_integer(time_ns / unit_ns, out);
         } else {
             out.push(b'"');
-            self.times.write(time_ns, out)?;
+            self.times.write(time_ns, out);
             out.push(b'"');
         }
-        Ok(())
     }
 }
 
@@ -155,9 +154,12 @@ impl Encoder for Json {
             out.push(b',');
         }
         out.push(b'[');
-        let time = time_ns.map_or(Ok(()), |time_ns| self.write_time(time_ns, out).map(|()| out.push(b',')));
+        if let Some(time_ns) = time_ns {
+            self.write_time(time_ns, out);
+            out.push(b',');
+        }
         // A chunk stays well-formed, so that the error can follow it.
-        time.and_then(|()| write_values(values, start, out)).inspect_err(|_| out.truncate(start))?;
+        write_values(values, start, out).inspect_err(|_| out.truncate(start))?;
         close_list(b']', out);
         (self.open_rows, self.has_times) = (Some(rows + 1), time_ns.is_some());
         Ok(())

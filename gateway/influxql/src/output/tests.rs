@@ -70,7 +70,7 @@ fn times_have_their_zone_and_no_trailing_zeros() {
         ("America/St_Johns", 1_500_000_000, "1969-12-31T20:30:01.5-03:30"),
     ] {
         times.set_zone(Zone::parse(zone).unwrap());
-        assert_eq!(written(|out| times.write(time_ns, out).unwrap()), expected);
+        assert_eq!(written(|out| times.write(time_ns, out)), expected);
     }
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use bytes::BytesMut;
 use model::{Precision, Zone, parse_timestamp};
+use text::time::{self, DateWriter};
 
 use super::types::Type;
 
@@ -21,15 +22,12 @@ pub(super) struct Calendar {
     zone: Zone,
     /// An hour since 1970 and the zone's offset throughout it.
     hour: Option<(i64, i32)>,
-    /// A local day since 1970.
-    day: Option<i64>,
-    date: String,
-    era: &'static str,
+    dates: DateWriter,
 }
 
 impl Calendar {
     pub fn new(zone: Zone) -> Self {
-        Self { zone, hour: None, day: None, date: String::new(), era: "" }
+        Self { zone, hour: None, dates: DateWriter::default() }
     }
 
     /// Appends the instant `micros` as a `timestamptz`, `timestamp` or `date`.
@@ -38,10 +36,7 @@ impl Calendar {
         let seconds = micros.div_euclid(SECOND_US);
         let offset = self.offset_at(seconds);
         let local = seconds + i64::from(offset);
-        if self.day != Some(local.div_euclid(DAY_S)) {
-            self.set_day(local.div_euclid(DAY_S));
-        }
-        out.extend_from_slice(self.date.as_bytes());
+        out.extend_from_slice(self.dates.date(local.div_euclid(DAY_S)));
         if value_type != Type::Date {
             out.extend_from_slice(b" ");
             write_clock(local.rem_euclid(DAY_S), micros.rem_euclid(SECOND_US), out);
@@ -49,8 +44,8 @@ impl Calendar {
         if value_type == Type::Timestamptz {
             write_offset(offset, out);
         }
-        if !self.era.is_empty() {
-            out.extend_from_slice(self.era.as_bytes());
+        if self.dates.is_bc() {
+            out.extend_from_slice(b" BC");
         }
     }
 
@@ -67,21 +62,6 @@ impl Calendar {
         self.hour = Some((hour, offset));
         offset
     }
-
-    fn set_day(&mut self, day: i64) {
-        // Counts in cycles of 400 years that begin in March, so that a leap day ends its year.
-        let (cycle, of_cycle) = ((day + 719_468).div_euclid(146_097), (day + 719_468).rem_euclid(146_097));
-        let years = (of_cycle - of_cycle / 1_460 + of_cycle / 36_524 - of_cycle / 146_096) / 365;
-        let of_year = of_cycle - (365 * years + years / 4 - years / 100);
-        let from_march = (5 * of_year + 2) / 153;
-        let (month, of_month) = ((from_march + 2) % 12 + 1, of_year - (153 * from_march + 2) / 5 + 1);
-        let year = 400 * cycle + years + i64::from(month <= 2);
-        let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
-        (self.day, self.era) = (Some(day), era);
-        self.date.clear();
-        // Writing to a string cannot fail.
-        let _ = write!(self.date, "{year:04}-{month:02}-{of_month:02}");
-    }
 }
 
 /// Appends `micros` since 1970 as a `timestamptz`, `timestamp` or `date`.
@@ -96,22 +76,12 @@ pub(super) fn write_binary(micros: i64, value_type: Type, out: &mut BytesMut) {
     }
 }
 
-/// The last two digits of a number that is not negative.
-#[inline]
-fn pair(number: i64) -> [u8; 2] {
-    let number = u8::try_from(number % 100).unwrap_or(0);
-    [b'0' + number / 10, b'0' + number % 10]
-}
-
 /// Appends `HH:MM:SS`, and the fraction without trailing zeros.
 #[inline]
 fn write_clock(seconds: i64, micros: i64, out: &mut BytesMut) {
-    let [[h0, h1], [m0, m1], [s0, s1]] =
-        [pair(seconds / HOUR_S), pair(seconds / 60 % 60), pair(seconds % 60)];
-    out.extend_from_slice(&[h0, h1, b':', m0, m1, b':', s0, s1]);
+    out.extend_from_slice(&time::clock(seconds));
     if micros != 0 {
-        let [[a, b], [c, d], [e, f]] = [pair(micros / 10_000), pair(micros / 100), pair(micros)];
-        let fraction = [b'.', a, b, c, d, e, f];
+        let fraction = time::fraction::<7>(micros);
         out.extend_from_slice(&fraction);
         out.truncate(out.len() - fraction.iter().rev().take_while(|digit| **digit == b'0').count());
     }
@@ -120,14 +90,11 @@ fn write_clock(seconds: i64, micros: i64, out: &mut BytesMut) {
 /// Appends `+HH[:MM[:SS]]`.
 #[inline]
 fn write_offset(offset: i32, out: &mut BytesMut) {
-    let seconds = i64::from(offset).abs();
-    let [h0, h1] = pair(seconds / HOUR_S);
-    out.extend_from_slice(&[if offset < 0 { b'-' } else { b'+' }, h0, h1]);
-    for (unit, of) in [(60, HOUR_S), (1, 60)] {
-        if seconds % of != 0 {
-            let [tens, ones] = pair(seconds % of / unit);
-            out.extend_from_slice(&[b':', tens, ones]);
-        }
+    // Each length is a constant, so that the copy needs no call.
+    match (offset % 3_600, offset % 60) {
+        (0, _) => out.extend_from_slice(&time::offset(offset)[..3]),
+        (_, 0) => out.extend_from_slice(&time::offset(offset)[..6]),
+        _ => out.extend_from_slice(&time::offset(offset)),
     }
 }
 
