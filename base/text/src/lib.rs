@@ -1,7 +1,7 @@
 //! Values and rows as JSON, CSV and plain text.
 //!
 //! The REST API, MQTT, the sinks, the console and the command line share these encoders. All readers of CSV share its
-//! splitter. This crate does not turn text into values, and knows no protocol that carries it.
+//! splitter. This crate reads no value but a time in ISO 8601, and knows no protocol that carries the text.
 //!
 //! Each module imports only those after it:
 //!

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use model::{Error, Result};
+use text::time::IsoParser;
 
 use super::keys::Keys;
 use super::known_words::KnownWords;
@@ -15,7 +16,6 @@ use crate::message::Example;
 use crate::options::Options;
 use crate::parse::calendar::{Calendar, DateOrder, is_time_of_day};
 use crate::parse::clock_range::ClockRange;
-use crate::parse::iso::IsoParser;
 use crate::parse::number::{Plain, is_infinity, is_number};
 use crate::parse::{boolean_word, is_null_word, is_surely_text};
 use crate::read::Input;
@@ -353,7 +353,7 @@ impl ColumnProfile {
             self.times.add_digits(digits, &line);
         } else {
             let Some(time) = self.iso.parse(text).filter(|_| format.is_none()) else { return false };
-            self.times.add_iso(time, line());
+            self.times.add_iso(time.into(), line());
         }
         if let Some(format) = format {
             self.times.add_formatted(format, cell.cell().trimmed(), line());

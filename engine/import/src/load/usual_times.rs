@@ -1,10 +1,10 @@
 //! Reads ISO and Unix times as ticks, where that needs no decision and loses no digit.
 
 use model::{Precision, Zone};
+use text::time::IsoParser;
 
 use crate::detect::times::TimeReading;
 use crate::parse::digits::POWERS_OF_TEN;
-use crate::parse::iso::IsoParser;
 use crate::parse::local_time::{Instant, Resolver, WallTime};
 use crate::parse::time_format::TimeFormat;
 use crate::plan::field::Field;
@@ -27,7 +27,7 @@ impl<'a> UsualTimes<'a> {
         let field = self.field;
         let ns: i64 = match &field.times {
             TimeReading::Calendar(_) => {
-                return self.iso.parse(cell.bytes()).and_then(|time| self.of_date(time));
+                return self.iso.parse(cell.bytes()).and_then(|time| self.of_date(time.into()));
             }
             // An export has its own unit for numbers.
             _ if field.exported.is_some() => return None,

@@ -2,6 +2,7 @@
 
 use chrono::{NaiveDateTime, Timelike as _};
 use model::Zone;
+use text::time::IsoTime;
 
 use super::{NS_PER_SECOND, SECONDS_PER_DAY};
 
@@ -15,6 +16,13 @@ pub struct WallTime {
     pub digits: u8,
     /// Seconds east of UTC, if stated.
     pub offset: Option<i32>,
+}
+
+impl From<IsoTime> for WallTime {
+    #[inline]
+    fn from(IsoTime { seconds, fraction_ns, digits, offset }: IsoTime) -> Self {
+        Self { seconds, fraction_ns, digits, offset }
+    }
 }
 
 impl WallTime {

@@ -4,7 +4,8 @@ pub(super) mod calendar;
 pub(super) mod clock_range;
 pub(super) mod digits;
 pub(super) mod epoch;
-pub(super) mod iso;
+#[cfg(test)]
+mod iso_tests;
 pub(super) mod local_time;
 mod month;
 pub(super) mod number;

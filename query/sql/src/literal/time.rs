@@ -1,9 +1,10 @@
 //! Times: quoted, ticks, `now`, `today`, and any of them with a duration added.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
-use chrono::{DateTime, NaiveDate};
+use chrono::DateTime;
 use model::{DurationLiteral, Precision, Zone, parse_timestamp};
+use text::time::IsoParser;
 
 use super::number::short_integer;
 use super::{Leniency, Misfit, Raw, Warnings};
@@ -19,6 +20,7 @@ pub struct LiteralContext {
     /// The local hour (hours since the local epoch) last seen and its start in seconds since the epoch. Rows of a
     /// statement crowd into few hours, and asking a named zone costs more than all the rest.
     hour: Cell<Option<(i64, i64)>>,
+    iso: RefCell<IsoParser>,
     is_standard: bool,
     warnings: Cell<Warnings>,
 }
@@ -27,7 +29,15 @@ impl LiteralContext {
     /// Ticks of `precision`, local times in `zone`, `now` at `now_ns` nanoseconds since the epoch.
     #[must_use]
     pub fn new(precision: Precision, zone: Zone, now_ns: i64) -> Self {
-        Self { precision, zone, now_ns, hour: Cell::new(None), is_standard: false, warnings: Cell::default() }
+        Self {
+            precision,
+            zone,
+            now_ns,
+            hour: Cell::new(None),
+            iso: RefCell::default(),
+            is_standard: false,
+            warnings: Cell::default(),
+        }
     }
 
     /// Chooses whether an INSERT converts its values by the rules of standard mode.
@@ -117,31 +127,12 @@ impl LiteralContext {
     /// `YYYY-MM-DD HH:MM:SS[.f..]` with exactly these digits and no offset: what loggers write. `None` for all else.
     #[inline]
     fn plain(&self, text: &[u8]) -> Option<i64> {
-        let (head, fraction) = text.split_at_checked(19)?;
-        let &[y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b' ' | b'T', h0, h1, b':', n0, n1, b':', s0, s1] =
-            head
-        else {
-            return None;
-        };
-        let pair = |tens: u8, ones: u8| -> Option<u32> {
-            let (tens, ones) = (tens.wrapping_sub(b'0'), ones.wrapping_sub(b'0'));
-            (tens <= 9 && ones <= 9).then(|| u32::from(tens) * 10 + u32::from(ones))
-        };
-        let year = pair(y0, y1)? * 100 + pair(y2, y3)?;
-        let (month, day, hour) = (pair(m0, m1)?, pair(d0, d1)?, pair(h0, h1)?);
-        let (minute, second) = (pair(n0, n1)?, pair(s0, s1)?);
-        if hour > 23 || minute > 59 || second > 59 || !is_date(year, month, day) {
-            return None;
-        }
-        let fraction_ns = match fraction {
-            [] => 0,
-            [b'.', digits @ ..] => fraction_ns(digits)?,
-            _ => return None,
-        };
-        let local_hour = days_since_epoch(year, month, day) * 24 + i64::from(hour);
-        let unix_s = self.hour_start(local_hour)? + i64::from(minute * 60 + second);
+        let [_, _, _, _, b'-', ..] = text else { return None };
+        let time = self.iso.borrow_mut().parse(text).filter(|time| time.offset.is_none())?;
+        let hour_start = self.hour_start(time.seconds.div_euclid(SECONDS_PER_HOUR))?;
+        let unix_s = hour_start + time.seconds.rem_euclid(SECONDS_PER_HOUR);
         let ticks = unix_s.checked_mul(self.precision.ticks_per_second())?;
-        ticks.checked_add(fraction_ns / self.precision.ns_per_tick())
+        ticks.checked_add(i64::from(time.fraction_ns) / self.precision.ns_per_tick())
     }
 
     /// Start of a local hour in seconds since the epoch; `None` for an hour in which the zone's clock changes.
@@ -163,44 +154,6 @@ impl LiteralContext {
         self.hour.set(Some((local_hour, start)));
         Some(start)
     }
-}
-
-fn fraction_ns(digits: &[u8]) -> Option<i64> {
-    if digits.is_empty() || digits.len() > 9 {
-        return None;
-    }
-    let mut ns = 0_i64;
-    for &byte in digits {
-        let digit = byte.wrapping_sub(b'0');
-        if digit > 9 {
-            return None;
-        }
-        ns = ns * 10 + i64::from(digit);
-    }
-    for _ in digits.len()..9 {
-        ns *= 10;
-    }
-    Some(ns)
-}
-
-/// Whether the day exists. Days up to the 28th always do, the calendar is asked for the rest.
-fn is_date(year: u32, month: u32, day: u32) -> bool {
-    if !(1..=12).contains(&month) || day == 0 {
-        return false;
-    }
-    day <= 28 || i32::try_from(year).is_ok_and(|year| NaiveDate::from_ymd_opt(year, month, day).is_some())
-}
-
-/// Days from 1970-01-01 of a date of the proleptic Gregorian calendar (Hinnant, "chrono-compatible low-level date
-/// algorithms").
-fn days_since_epoch(year: u32, month: u32, day: u32) -> i64 {
-    let (year, month, day) = (i64::from(year), i64::from(month), i64::from(day));
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
 }
 
 /// A bare text that is a time with something added.
@@ -262,15 +215,6 @@ mod tests {
                 parse_timestamp(&local, Precision::Us, zone),
                 "{}", local
             );
-        }
-    }
-
-    #[test]
-    fn day_numbers() {
-        for (year, month, day) in [(1970, 1, 1), (2000, 2, 29), (1969, 12, 31), (0, 1, 1), (9999, 12, 31)] {
-            let date = NaiveDate::from_ymd_opt(year, month, day).unwrap();
-            let expected = date.and_hms_opt(0, 0, 0).unwrap().and_utc().timestamp() / 86_400;
-            assert_eq!(days_since_epoch(u32::try_from(year).unwrap(), month, day), expected);
         }
     }
 }
