@@ -154,3 +154,12 @@ fn child(target: TableUid) -> String {
 const fn tag(target: TableUid) -> Value {
     Value::Int(target.0.cast_signed())
 }
+
+#[cfg(test)]
+mod frozen_tests {
+    /// The previous release refuses the table with any other column.
+    #[test]
+    fn the_table_of_horizons_is_frozen() {
+        format_testing::frozen::assert_lines("stream-tables", [super::STABLE.create_statement()]);
+    }
+}

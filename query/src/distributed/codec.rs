@@ -70,12 +70,12 @@ pub(super) fn encode_operator(operator: Arc<dyn ExecutionPlan>) -> DfResult<Vec<
         .encode_to_vec())
 }
 
-/// Encodes the bounds of a scan as the first operator above it. The previous release cannot read that.
+/// Encodes the bounds of a scan as the first operator above it.
 pub(super) fn encode_bounds(bounds: &ScanBounds) -> DfResult<Vec<u8>> {
     encode_extension(BOUNDS, bounds)
 }
 
-/// Encodes the tables of a restricted scan as the first operator above it. The previous release refuses that.
+/// Encodes the tables of a restricted scan as the first operator above it.
 pub(super) fn encode_within(tables: &TableUids) -> DfResult<Vec<u8>> {
     encode_extension(WITHIN, tables)
 }

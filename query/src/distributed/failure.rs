@@ -17,7 +17,7 @@ const ERROR_PREFIX: &str = "tidemark:error:";
 /// Errors travel in HTTP/2 trailers, which are limited to 16 KiB. A character takes up to 8 bytes there.
 const MESSAGE_CHARS_MAX: usize = 1000;
 
-/// What a complete task has found besides its rows. Release 0.4.0 reads only the default.
+/// What a complete task has found besides its rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct End {
     /// See [`compute::operator::steps::SmallDrops::latest`].

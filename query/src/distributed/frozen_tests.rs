@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use compute::source::{Relation, RelationKind, UnboundVnode, VnodeSource};
+use compute::source::{Relation, RelationKind, ScanBounds, TableUids, UnboundVnode, VnodeSource};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
 use format_testing::frozen::{Types, assert_bytes};
@@ -10,6 +10,7 @@ use model::{DataType, SqlDialect, StableInfo, TableSchema, TableUid};
 use sql::ast::Statement;
 use sql::parser::{ParseOptions, parse_with};
 
+use super::failure::End;
 use super::fragment::{Fragment, WireFragment};
 use super::request::WireTableFilter;
 use super::task::WireTask;
@@ -89,6 +90,9 @@ fn tasks_and_topic_definitions_are_frozen() {
         .postcard::<WireTask>("task")
         .postcard::<WireFragment>("fragment")
         .postcard::<(TableUid, Option<WireTableFilter>)>("list of tables")
+        .postcard::<ScanBounds>("bounds of a scan")
+        .postcard::<TableUids>("tables of a restricted scan")
+        .json::<End>("end of a task")
         .json::<TopicDefinition>("definition of a topic")
         .assert_frozen("query");
 }

@@ -5,3 +5,19 @@ use model::Feature;
 /// The variants that were appended to a postcard enum, and the optional fields that were added to a JSON object, as
 /// `Type::Name`. Each has the feature that its sender asks for.
 pub(super) const NEWER: &[(&str, Option<Feature>)] = &[];
+
+/// The released variants that hold a Protocol Buffers message. Only their numbers are frozen here, because the schema of
+/// `stored-types` covers the message.
+pub(super) const PROTOBUF: &[&str] = &[
+    "Call::ChildrenByDigest",
+    "Call::ConfirmDrop",
+    "Call::DropLosses",
+    "Call::IntactFrom",
+    "Call::MatchingChildren",
+    "MetadataChange::Continuous",
+    "MetadataChange::TableGrant",
+    "OffsetRecord::OwnerLost",
+    "Order::SetOwnerWithStart",
+    "Request::Abandon",
+    "TableDdl::Replace",
+];

@@ -13,6 +13,8 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
+use super::newer::PROTOBUF;
+
 const DEPTH_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -128,7 +130,10 @@ impl Trace {
     ) -> Result<V::Value, Error> {
         let key = type_name::<V::Value>();
         let frozen = (0_u32..).zip(variants).filter(|(_, variant)| !self.is_newer(name, variant));
-        let frozen = Vec::from_iter(frozen);
+        let (messages, frozen): (Vec<_>, Vec<_>) =
+            frozen.partition(|(_, variant)| PROTOBUF.contains(&format!("{name}::{variant}").as_str()));
+        self.lines
+            .extend(messages.iter().map(|(index, variant)| format!("{name} {index:02} {variant}(Protobuf)")));
         let explored = self.explored.get(key).copied().unwrap_or(0);
         let next = frozen.get(explored).filter(|_| !self.is_muted);
         let &(index, variant) = next.or(frozen.first()).ok_or_else(|| Error::custom("no variant"))?;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::TimeRange;
 
-/// With these, a scan returns the rows that KEEP hides too. They travel in plans from level 12 on.
+/// With these, a scan returns the rows that KEEP hides too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanBounds {
     /// It narrows the time range of the scan.

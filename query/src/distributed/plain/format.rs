@@ -21,9 +21,9 @@ use crate::distributed::codec::malformed;
 use crate::distributed::task::WireTask;
 
 pub(in crate::distributed) const PATH: &str = "/worker.WorkerService/TidemarkPlainScan";
-/// Takes a stream's [`ScanBounds`], followed by the same request. Nodes call it from level 12 on.
+/// Takes a stream's [`ScanBounds`], followed by the same request.
 pub(in crate::distributed) const BOUNDED_PATH: &str = "/worker.WorkerService/TidemarkBoundedScan";
-/// Takes the only tables that may be read, followed by the same request. Nodes call it from level 12 on.
+/// Takes the only tables that may be read, followed by the same request.
 pub(in crate::distributed) const RESTRICTED_PATH: &str = "/worker.WorkerService/TidemarkRestrictedScan";
 
 #[derive(Serialize, Deserialize)]
