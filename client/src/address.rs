@@ -7,7 +7,7 @@ const TLS_SCHEME: &str = "https://";
 const CA_PARAMETER: &str = "?ca=";
 
 /// One or more servers, and how TLS is used with them.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) struct Address<'a> {
     pub is_tls: bool,
     /// The host and an optional port, or several separated by commas.

@@ -14,7 +14,6 @@ use tonic::Status;
 use crate::failure::{Failure, Repeat};
 use crate::node::{Node, Session};
 use crate::nodes::Nodes;
-use crate::options::ConnectOptions;
 use crate::renewable::Renewable;
 use crate::retry::{SLOW_FAILURE, cost, is_server_gone, is_transient};
 use crate::settings::ConnectionSettings;
@@ -39,8 +38,6 @@ pub struct Connection {
 
 struct Inner {
     settings: ConnectionSettings,
-    /// Only for [`Connection::options`].
-    options: ConnectOptions,
     nodes: Nodes,
     jitter_seed: u64,
     database: Mutex<String>,
@@ -66,25 +63,9 @@ impl Connection {
 
     /// Like [`Self::open`], for an executor. Not part of the SDK's stable interface.
     #[doc(hidden)]
+    #[inline(never)]
     pub fn open_renewable(
         settings: ConnectionSettings,
-        renewable: Renewable,
-    ) -> BoxFuture<'static, Result<Self>> {
-        Self::establish(settings.clone(), ConnectOptions::from_settings(settings), renewable)
-    }
-
-    /// Like [`Self::open`], with the options of earlier releases.
-    ///
-    /// # Errors
-    /// See [`Self::open`].
-    pub async fn connect(options: ConnectOptions) -> Result<Self> {
-        Self::establish(options.clone().into(), options, Renewable::default()).await
-    }
-
-    #[inline(never)]
-    fn establish(
-        settings: ConnectionSettings,
-        options: ConnectOptions,
         renewable: Renewable,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
@@ -95,9 +76,7 @@ impl Connection {
             let database = Mutex::new(settings.database.clone());
             let zone = Mutex::new(settings.zone.clone());
             let (jitter_seed, dialect) = (rand::random_range(0..=u64::MAX), Mutex::default());
-            Ok(Self {
-                inner: Arc::new(Inner { settings, options, nodes, jitter_seed, database, dialect, zone }),
-            })
+            Ok(Self { inner: Arc::new(Inner { settings, nodes, jitter_seed, database, dialect, zone }) })
         })
     }
 
@@ -251,12 +230,6 @@ impl Connection {
         &self.inner.settings
     }
 
-    /// Like [`Self::settings`], as the options of earlier releases.
-    #[must_use]
-    pub fn options(&self) -> &ConnectOptions {
-        &self.inner.options
-    }
-
     pub(crate) fn nodes(&self) -> &Nodes {
         &self.inner.nodes
     }
@@ -350,8 +323,7 @@ mod tests {
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let host = socket.local_addr().unwrap().to_string();
         let _reserved = cfg!(target_os = "linux").then_some(socket);
-        let options = ConnectOptions { host: host.clone(), ..ConnectOptions::default() };
-        let error = Connection::connect(options).await.unwrap_err();
+        let error = Connection::open(ConnectionSettings::new(&host)).await.unwrap_err();
         assert_eq!(error.code(), Code::Unreachable);
         assert!(error.message().contains(&format!("{host}: connection refused")), "{error}");
         assert!(error.help().contains("tidemark serve"), "{error}");
@@ -359,10 +331,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_wrong_with_an_address_is_told() {
-        let fails = async |host: &str| {
-            let options = ConnectOptions { host: host.into(), ..ConnectOptions::default() };
-            Connection::connect(options).await.unwrap_err().to_string()
-        };
+        let fails =
+            async |host: &str| Connection::open(ConnectionSettings::new(host)).await.unwrap_err().to_string();
         assert!(fails("no-such-host.invalid:6030").await.contains("the host name cannot be resolved"));
         assert!(fails("127.0.0.1:99999").await.contains("write HOST:PORT"));
         // Neither a web server nor one that speaks TLS answers in HTTP/2.

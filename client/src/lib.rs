@@ -28,7 +28,7 @@
 //! 1. `consumer`, `prepare`, `writer`, `sql`, `backup`, `executor`, `influx`: the calls, one module for each kind.
 //! 2. `connection`: retries and failover.
 //! 3. `nodes`, `node`, `endpoint`, `channels`, `tls`, `pem`: logins and transport.
-//! 4. `options`, `settings`, `renewable`, `address`: configuration.
+//! 4. `settings`, `renewable`, `address`: configuration.
 //! 5. `failure`, `refusal`, `retry`: why calls fail, which are retried, and when.
 //! 6. `row`, `decode`: results.
 //! -->
@@ -48,7 +48,6 @@ mod failure;
 mod influx;
 mod node;
 mod nodes;
-mod options;
 #[doc(hidden)]
 pub mod pem;
 mod prepare;
@@ -65,9 +64,8 @@ mod writer;
 pub use backup::BackupSession;
 pub use connection::Connection;
 pub use consumer::{
-    AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerConfig, ConsumerSettings,
-    ConsumerState, Membership, Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset,
-    VgroupAssignment,
+    AutoOffsetReset, Block, CommitCallback, ConfigError, Consumer, ConsumerSettings, ConsumerState,
+    Membership, Message, MessageKind, Messages, OfflineVgroup, Skipped, TimeOffset, VgroupAssignment,
 };
 pub use decode::Column;
 #[doc(hidden)]
@@ -75,7 +73,6 @@ pub use endpoint::endpoint_for;
 pub use model::{
     AcceptedTimes, Code, DataType, Decimal, Error, Precision, Result, SqlDialect, TimeUnit, Value,
 };
-pub use options::ConnectOptions;
 pub use prepare::PreparedInsert;
 #[doc(hidden)]
 pub use proto::v1::ReplacedValue;

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use client::{Code, ConnectOptions, Connection};
+use client::{Code, Connection, ConnectionSettings};
 
 use crate::support::{Server, connect, consumer, query};
 
@@ -253,7 +253,7 @@ async fn wrong_calls_of_a_consumer() {
     consumer.close().await.expect("close");
     query(&connection, "DROP TOPIC t").await;
 
-    let mut config = client::ConsumerConfig::new("g");
+    let mut config = client::ConsumerSettings::new("g");
     assert!(config.set("session.timeout.ms", "5999").is_err());
     assert!(config.set("auto.offset.reset", "sometimes").is_err());
     assert!(config.set("no.such.key", "1").is_err());
@@ -262,21 +262,21 @@ async fn wrong_calls_of_a_consumer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_password_or_none() {
     let (server, connection) = start().await;
-    let options = |user: &str, password: &str| ConnectOptions {
-        host: server.address().to_owned(),
-        user: user.into(),
-        password: password.into(),
-        ..ConnectOptions::default()
+    let options = |user: &str, password: &str| {
+        let mut options = ConnectionSettings::new(server.address());
+        options.user = user.into();
+        options.password = password.into();
+        options
     };
     for (user, password) in [("root", "wrong"), ("root", ""), ("nobody", "taosdata")] {
-        let error = Connection::connect(options(user, password)).await.map(|_| ()).expect_err("refused");
+        let error = Connection::open(options(user, password)).await.map(|_| ()).expect_err("refused");
         assert_eq!(error.code(), Code::AuthFailure, "{user}");
     }
     query(&connection, "CREATE USER ann PASS 'Secret#123'").await;
-    let ann = Connection::connect(options("ann", "Secret#123")).await.expect("ann may log in");
+    let ann = Connection::open(options("ann", "Secret#123")).await.expect("ann may log in");
     assert!(ann.sql("DROP DATABASE d").await.is_err(), "but not drop what is not hers");
     query(&connection, "DROP USER ann").await;
-    assert!(Connection::connect(options("ann", "Secret#123")).await.is_err());
+    assert!(Connection::open(options("ann", "Secret#123")).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 
-use client::{ConnectOptions, Connection, Row};
+use client::{Connection, ConnectionSettings, Row};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -45,9 +45,10 @@ impl Demo {
         let login = self.line("Login:");
         let (user, password) = login.split_once(" / ").unwrap();
         let host = self.line("SQL:").strip_prefix("tidemark sql -h ").unwrap().to_owned();
-        let options =
-            ConnectOptions { host, user: user.into(), password: password.into(), ..Default::default() };
-        Connection::connect(options).await.unwrap()
+        let mut options = ConnectionSettings::new(host);
+        options.user = user.into();
+        options.password = password.into();
+        Connection::open(options).await.unwrap()
     }
 
     fn signal(&self, signal: Signal) {

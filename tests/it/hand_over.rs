@@ -78,7 +78,7 @@ async fn poll_on(consumer: Arc<Consumer>, seen: Seen, stop: Arc<AtomicBool>) {
         for row in message.rows() {
             *seen.lock().entry(row.get(0).expect("v")).or_default() += 1;
         }
-        if !consumer.config().enable_auto_commit {
+        if !consumer.settings().enable_auto_commit {
             consumer.commit_sync(&message).await.expect("the vgroup is still its own");
         }
     }

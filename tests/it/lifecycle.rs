@@ -1,6 +1,6 @@
 //! Start, stop, and everything that a data directory can do wrong.
 
-use client::{Code, ConnectOptions, Connection, RetryPolicy};
+use client::{Code, Connection, ConnectionSettings, RetryPolicy};
 use futures::FutureExt as _;
 
 use crate::support::{IS_OPTIMIZED, Server, connect, query, tidemark};
@@ -58,12 +58,9 @@ async fn who_is_not_answered_before_the_server_stops_is_told_so() {
     query(&root, "CREATE STABLE d.s (ts TIMESTAMP, v INT) TAGS (g INT)").await;
     let rows = (0..150).map(|n| format!("d.c{n} USING d.s TAGS ({n}) VALUES (1700000000000, {n}) "));
     query(&root, &format!("INSERT INTO {}", rows.collect::<String>())).await;
-    let options = ConnectOptions {
-        host: server.address().to_owned(),
-        retry: RetryPolicy::never(),
-        ..ConnectOptions::default()
-    };
-    let connection = Connection::connect(options).await.expect("connected");
+    let mut options = ConnectionSettings::new(server.address());
+    options.retry = RetryPolicy::never();
+    let connection = Connection::open(options).await.expect("connected");
     // Half a billion rows.
     let mut long = Box::pin(async {
         let joins = "JOIN d.s b ON a.ts = b.ts JOIN d.s c ON a.ts = c.ts JOIN d.s d ON a.ts = d.ts";

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 use futures::future::join_all;
 use serde_json::Value as Json;
 
@@ -113,9 +113,9 @@ async fn replay<'a>(nodes: &[&str], groups: Vec<&Vec<&'a Json>>) -> Vec<(&'a str
 }
 
 async fn connect(host: &str, zone: &str) -> Connection {
-    let options =
-        ConnectOptions { host: host.to_owned(), zone: zone.to_owned(), ..ConnectOptions::default() };
-    Connection::connect(options).await.expect("the server answers")
+    let mut options = ConnectionSettings::new(host);
+    options.zone = zone.into();
+    Connection::open(options).await.expect("the server answers")
 }
 
 async fn set_up(connection: &Connection, case: &Json) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! Writes that one vgroup takes and another cannot.
 
-use client::{ConnectOptions, Connection, Error, RetryPolicy, TimeUnit, Value};
+use client::{Connection, ConnectionSettings, Error, RetryPolicy, TimeUnit, Value};
 
 use crate::support::{Server, number, query};
 
@@ -23,8 +23,10 @@ async fn one_vgroup_full() -> (Server, Connection) {
          CREATE TABLE d.ballast (ts TIMESTAMP, v VARCHAR(60000))",
     );
     let (host, database) = (server.address().to_owned(), "d".to_owned());
-    let options = ConnectOptions { host, database, retry: RetryPolicy::never(), ..ConnectOptions::default() };
-    let connection = Connection::connect(options).await.unwrap();
+    let mut options = ConnectionSettings::new(host);
+    options.database = database;
+    options.retry = RetryPolicy::never();
+    let connection = Connection::open(options).await.unwrap();
     query(&connection, &insert("1600000000000")).await;
     let ballast: String = (0..10).map(|n| format!("({}, '{}')", AT_MS + n, "x".repeat(60_000))).collect();
     query(&connection, &format!("INSERT INTO ballast VALUES {ballast}")).await;

@@ -1,6 +1,6 @@
 //! SHOW QUERIES and KILL QUERY.
 
-use client::{Code, ConnectOptions, Connection, Error, QueryResult};
+use client::{Code, Connection, ConnectionSettings, Error, QueryResult};
 
 use crate::support::{Server, connect, number, query, sql_refusal, wait_for};
 
@@ -101,9 +101,10 @@ async fn only_super_users_see_and_kill_the_queries_of_others() {
     create_table(&root).await;
     query(&root, &format!("CREATE USER ann PASS '{PASSWORD}'")).await;
     query(&root, "GRANT READ ON d.* TO ann").await;
-    let (host, user, password) = (server.address().to_owned(), "ann".to_owned(), PASSWORD.to_owned());
-    let options = ConnectOptions { host, user, password, ..ConnectOptions::default() };
-    let ann = Connection::connect(options).await.unwrap();
+    let mut options = ConnectionSettings::new(server.address());
+    options.user = "ann".into();
+    options.password = PASSWORD.into();
+    let ann = Connection::open(options).await.unwrap();
     let (of_root, first, second) =
         (start(&root, LARGE).await, start(&ann, LARGE).await, start(&ann, LARGE).await);
 

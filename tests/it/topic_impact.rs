@@ -1,6 +1,6 @@
 //! A statement that harms topics or groups, or is refused because of them, names them all.
 
-use client::{ConnectOptions, Connection, Consumer};
+use client::{Connection, ConnectionSettings, Consumer};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -34,8 +34,10 @@ fn assert_has(text: &str, part: &str) {
 }
 
 async fn ann(server: &Server) -> Connection {
-    let (host, user, password) = (server.address().into(), "ann".into(), PASSWORD.into());
-    Connection::connect(ConnectOptions { host, user, password, ..ConnectOptions::default() }).await.unwrap()
+    let mut settings = ConnectionSettings::new(server.address());
+    settings.user = "ann".into();
+    settings.password = PASSWORD.into();
+    Connection::open(settings).await.unwrap()
 }
 
 async fn member(connection: &Connection, group: &str, topics: &[&str]) -> Consumer {

@@ -96,7 +96,7 @@ pub trait Host: Debug + Send + Sync {
     ///
     /// # Errors
     /// The configuration is not valid.
-    fn consumer(&self, config: client::ConsumerConfig) -> Result<client::Consumer>;
+    fn consumer(&self, config: client::ConsumerSettings) -> Result<client::Consumer>;
 }
 
 #[cfg(test)]

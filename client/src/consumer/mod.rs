@@ -2,7 +2,6 @@
 
 mod background;
 mod commit_stream;
-mod config;
 mod consume_call;
 mod driver;
 mod grpc;
@@ -45,7 +44,6 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-pub use config::ConsumerConfig;
 pub use membership::{ConsumerState, Membership};
 pub use message::{Block, Message, MessageKind, Skipped};
 pub use offsets::VgroupAssignment;
@@ -113,8 +111,6 @@ const LEAVE_BUDGET: Duration = Duration::from_secs(10);
 /// ```
 pub struct Consumer {
     shared: Arc<Shared>,
-    /// Only for [`Self::config`].
-    config: Box<ConsumerConfig>,
     driver: Mutex<Option<JoinHandle<()>>>,
     /// Subscribing, unsubscribing and closing happen one at a time.
     membership: tokio::sync::Mutex<()>,
@@ -162,14 +158,6 @@ impl Connection {
     pub fn consumer_with(&self, settings: ConsumerSettings) -> Result<Consumer> {
         Consumer::build(Arc::new(GrpcService::new(self.clone())), self.settings().retry.clone(), settings)
     }
-
-    /// Like [`Self::consumer_with`], with the configuration of earlier releases.
-    ///
-    /// # Errors
-    /// See [`Self::consumer_with`].
-    pub fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
-        Ok(self.consumer_with(config.clone().into())?.keeping(config))
-    }
 }
 
 impl Consumer {
@@ -182,14 +170,6 @@ impl Consumer {
         Connection::open(settings.connect.clone()).await?.consumer_with(settings)
     }
 
-    /// Like [`Self::open`], with the configuration of earlier releases.
-    ///
-    /// # Errors
-    /// See [`Self::open`].
-    pub async fn new(config: ConsumerConfig) -> Result<Self> {
-        Ok(Self::open(config.clone().into()).await?.keeping(config))
-    }
-
     /// Creates a consumer that calls `service` directly, such as an engine in the same process. The service determines
     /// the user, so `td.connect.*` is ignored.
     ///
@@ -199,21 +179,12 @@ impl Consumer {
         Self::build(service, settings.connect.retry.clone(), settings)
     }
 
-    /// Like [`Self::in_process`], with the configuration of earlier releases.
-    ///
-    /// # Errors
-    /// See [`ConsumerSettings::check`].
-    pub fn with_service(service: Arc<dyn SubscriptionService>, config: ConsumerConfig) -> Result<Self> {
-        Ok(Self::in_process(service, config.clone().into())?.keeping(config))
-    }
-
     fn build(
         service: Arc<dyn SubscriptionService>,
         retry: RetryPolicy,
         settings: ConsumerSettings,
     ) -> Result<Self> {
         settings.check()?;
-        let config = Box::new(ConsumerConfig::from_settings(settings.clone()));
         let shared = Shared {
             service,
             retry,
@@ -228,16 +199,9 @@ impl Consumer {
         };
         Ok(Self {
             shared: Arc::new(shared),
-            config,
             driver: Mutex::new(None),
             membership: tokio::sync::Mutex::new(()),
         })
-    }
-
-    /// Makes [`Self::config`] return exactly what the caller passed.
-    fn keeping(mut self, config: ConsumerConfig) -> Self {
-        *self.config = config;
-        self
     }
 
     /// Returns the random consumer id, which SHOW CONSUMERS prints in hexadecimal.
@@ -683,12 +647,6 @@ impl Consumer {
     #[must_use]
     pub fn settings(&self) -> &ConsumerSettings {
         &self.shared.config
-    }
-
-    /// Like [`Self::settings`], as the configuration of earlier releases.
-    #[must_use]
-    pub fn config(&self) -> &ConsumerConfig {
-        &self.config
     }
 }
 

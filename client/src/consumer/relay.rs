@@ -10,19 +10,20 @@ use model::Result;
 use proto::subscription::SubscriptionService;
 use proto::v1;
 
+use super::settings::ConsumerSettings;
 use super::state::State;
-use super::{Consumer, ConsumerConfig, Message};
+use super::{Consumer, Message};
 
 /// For the server's protocol adapters. Not part of the SDK's stable interface.
 #[doc(hidden)]
 impl Consumer {
-    /// Like [`Self::with_service`], for a client on `host`. Poll only when the client has all of the last message.
+    /// Like [`Self::in_process`], for a client on `host`. Poll only when the client has all of the last message.
     pub fn for_relay(
         service: Arc<dyn SubscriptionService>,
-        config: ConsumerConfig,
+        settings: ConsumerSettings,
         host: String,
     ) -> Result<Self> {
-        let consumer = Self::with_service(service, config)?;
+        let consumer = Self::in_process(service, settings)?;
         consumer.shared.state.lock().relay_host = Some(host);
         Ok(consumer)
     }

@@ -90,12 +90,12 @@ impl Nodes {
     }
 
     /// With the addresses of the first `listed` nodes.
-    fn options(&self, listed: usize) -> ConnectOptions {
-        ConnectOptions { host: self.addresses[..listed].join(","), ..ConnectOptions::default() }
+    fn options(&self, listed: usize) -> ConnectionSettings {
+        ConnectionSettings::new(self.addresses[..listed].join(","))
     }
 
     async fn connect(&self, listed: usize) -> Connection {
-        Connection::connect(self.options(listed)).await.unwrap()
+        Connection::open(self.options(listed)).await.unwrap()
     }
 
     /// Returns when all its sockets are closed.
@@ -161,8 +161,9 @@ async fn write(writer: &client::Writer, value: &mut i32) {
 #[tokio::test]
 async fn connecting_skips_dead_and_frozen_nodes_but_not_a_wrong_password() {
     let mut nodes = Nodes::start().await;
-    let wrong = ConnectOptions { password: "x".into(), ..nodes.options(3) };
-    assert_eq!(Connection::connect(wrong).await.unwrap_err().code(), Code::AuthFailure);
+    let mut wrong = nodes.options(3);
+    wrong.password = "x".into();
+    assert_eq!(Connection::open(wrong).await.unwrap_err().code(), Code::AuthFailure);
     assert_eq!(nodes.disk.lock().logins, 1);
 
     nodes.kill(1).await;
@@ -171,7 +172,7 @@ async fn connecting_skips_dead_and_frozen_nodes_but_not_a_wrong_password() {
 
     drop(frozen);
     nodes.kill(2).await;
-    let error = Connection::connect(nodes.options(2)).await.unwrap_err();
+    let error = Connection::open(nodes.options(2)).await.unwrap_err();
     assert_eq!(error.code(), Code::Unreachable);
     assert!(nodes.addresses[..2].iter().all(|address| error.message().contains(address)), "{error}");
 }
@@ -308,8 +309,9 @@ async fn a_writer_logs_in_only_where_it_should() {
 #[tokio::test]
 async fn a_consumer_keeps_its_id_and_position_at_other_nodes() {
     let mut nodes = Nodes::start().await;
-    let config = ConsumerConfig { enable_auto_commit: false, ..ConsumerConfig::new("g") };
-    let consumer = nodes.connect(3).await.consumer(config).unwrap();
+    let mut config = ConsumerSettings::new("g");
+    config.enable_auto_commit = false;
+    let consumer = nodes.connect(3).await.consumer_with(config).unwrap();
     consumer.subscribe(["t"]).await.unwrap();
     nodes.disk.lock().versions = 1;
     assert_eq!(next(&consumer).await, 1);

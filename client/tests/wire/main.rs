@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use arrow_array::{ArrayRef, Int32Array};
 use client::{
-    AutoOffsetReset, Code, ConnectOptions, Connection, ConnectionSettings, Consumer, ConsumerConfig,
-    ConsumerSettings, ConsumerState, TimeUnit, Value,
+    AutoOffsetReset, Code, Connection, ConnectionSettings, Consumer, ConsumerSettings, ConsumerState,
+    TimeUnit, Value,
 };
 use futures::stream::BoxStream;
 use futures::{SinkExt as _, StreamExt as _};
@@ -469,15 +469,15 @@ impl Drop for Run {
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 const PATIENCE: Duration = Duration::from_secs(10);
 
-fn options(run: &Run) -> ConnectOptions {
-    ConnectOptions { host: run.address.to_string(), ..ConnectOptions::default() }
+fn options(run: &Run) -> ConnectionSettings {
+    ConnectionSettings::new(run.address.to_string())
 }
 
 async fn consumer(run: &Run) -> Consumer {
-    let mut config = ConsumerConfig::new("g");
+    let mut config = ConsumerSettings::new("g");
     config.connect = options(run);
     config.auto_offset_reset = AutoOffsetReset::Earliest;
-    let consumer = Consumer::new(config).await.unwrap();
+    let consumer = Consumer::open(config).await.unwrap();
     consumer.subscribe(["t"]).await.unwrap();
     consumer
 }
@@ -491,28 +491,30 @@ async fn next(consumer: &Consumer) -> i32 {
 async fn a_wrong_password_is_told_and_not_repeated() {
     let disk = Arc::<Mutex<Disk>>::default();
     let run = Run::start(&disk, ANY, "one").await;
-    let wrong = ConnectOptions { password: "x".into(), ..options(&run) };
-    assert_eq!(Connection::connect(wrong).await.unwrap_err().code(), Code::AuthFailure);
+    let mut wrong = options(&run);
+    wrong.password = "x".into();
+    assert_eq!(Connection::open(wrong).await.unwrap_err().code(), Code::AuthFailure);
     assert_eq!(disk.lock().logins, 1);
 }
 
 #[tokio::test]
 async fn assigning_the_user_keeps_the_token_in_use() {
     let run = Run::start(&Arc::default(), ANY, "one").await;
-    let mut settings = ConnectionSettings::from(options(&run).with_token(API_TOKEN));
+    let mut settings = options(&run);
+    settings.token = Some(API_TOKEN.into());
     settings.user = "ann".into();
     settings.password = "wrong".into();
     let connection = Connection::open(settings).await.unwrap();
     connection.ping().await.unwrap();
     assert!(!format!("{connection:?}").contains(API_TOKEN));
-    Connection::connect(connection.options().clone()).await.expect("the token converts back");
 }
 
 #[tokio::test]
 async fn assigning_the_host_never_falls_back_to_plain_text() {
     let disk = Arc::<Mutex<Disk>>::default();
     let run = Run::start(&disk, ANY, "one").await;
-    let mut settings = ConnectionSettings::from(options(&run).with_tls());
+    let mut settings = options(&run);
+    settings.tls = true;
     settings.host = run.address.to_string();
     assert!(Connection::open(settings.clone()).await.is_err(), "the server has no TLS");
     assert_eq!(disk.lock().logins, 0);
@@ -521,23 +523,12 @@ async fn assigning_the_host_never_falls_back_to_plain_text() {
 }
 
 #[tokio::test]
-async fn both_getters_of_a_consumer_show_snapshot_mode() {
-    let run = Run::start(&Arc::default(), ANY, "one").await;
-    let mut settings = ConsumerSettings::new("g");
-    settings.connect.host = run.address.to_string();
-    settings.snapshot = true;
-    settings.fetch_max_wait_ms = 200;
-    let consumer = Consumer::open(settings).await.unwrap();
-    assert_eq!((consumer.settings().snapshot, consumer.settings().fetch_max_wait_ms), (true, 200));
-    assert!(consumer.config().is_snapshot_enabled());
-}
-
-#[tokio::test]
 async fn lines_go_to_the_current_database_with_their_unit() {
     let disk = Arc::<Mutex<Disk>>::default();
     let run = Run::start(&disk, ANY, "one").await;
-    let in_d = ConnectOptions { database: "d".into(), ..options(&run) };
-    let connection = Connection::connect(in_d).await.unwrap();
+    let mut in_d = options(&run);
+    in_d.database = "d".into();
+    let connection = Connection::open(in_d).await.unwrap();
     assert_eq!(connection.write_lines("m x=1\nm x=2", TimeUnit::Second).await.unwrap(), 2);
     let error = connection.write_lines("m x=1", TimeUnit::Hour).await.unwrap_err();
     assert_eq!(error.code(), Code::LinePrecision);
@@ -634,8 +625,10 @@ async fn a_removed_consumer_subscribes_again_by_hand() {
 async fn without_reconnect_the_error_ends_the_consumer() {
     let disk = Arc::<Mutex<Disk>>::default();
     let run = Run::start(&disk, ANY, "one").await;
-    let config = ConsumerConfig { reconnect: false, connect: options(&run), ..ConsumerConfig::new("g") };
-    let consumer = Consumer::new(config).await.unwrap();
+    let mut config = ConsumerSettings::new("g");
+    config.reconnect = false;
+    config.connect = options(&run);
+    let consumer = Consumer::open(config).await.unwrap();
     consumer.subscribe(["t"]).await.unwrap();
     run.kill();
     let error = consumer.poll(PATIENCE).await.unwrap_err();
@@ -646,7 +639,7 @@ async fn without_reconnect_the_error_ends_the_consumer() {
 async fn lost_and_refused_writes_go_again() {
     let disk = Arc::<Mutex<Disk>>::default();
     let run = Run::start(&disk, ANY, "one").await;
-    let connection = Connection::connect(options(&run)).await.unwrap();
+    let connection = Connection::open(options(&run)).await.unwrap();
     let writer = connection.writer("d", "st").await.unwrap();
     (disk.lock().lose, disk.lock().refuse) = (1, 1);
     for value in 1..=100 {

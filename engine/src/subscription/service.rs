@@ -19,7 +19,7 @@ use crate::client_memory::ClientAccount;
 use crate::engine::Engine;
 use crate::session::Session;
 
-/// The subscription service for one session. Pass it to `client::Consumer::with_service` to consume without a socket.
+/// The subscription service for one session. Pass it to `client::Consumer::in_process` to consume without a socket.
 #[derive(Debug)]
 pub struct Subscriptions {
     engine: Arc<Engine>,

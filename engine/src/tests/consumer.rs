@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Consumer, ConsumerConfig};
+use client::{Consumer, ConsumerSettings};
 use model::Code;
 
 use super::{Fixture, PASSWORD, for_60_tables, log_in};
@@ -12,13 +12,13 @@ use crate::Session;
 const HANG_DEADLINE: Duration = Duration::from_secs(120);
 
 pub(super) fn consumer(db: &Fixture, session: &Session) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in
         [("group.id", "g"), ("auto.offset.reset", "earliest"), ("enable.auto.commit", "false")]
     {
         config.set(key, value).unwrap();
     }
-    Consumer::with_service(Arc::new(db.engine.subscriptions(session.clone(), None)), config).unwrap()
+    Consumer::in_process(Arc::new(db.engine.subscriptions(session.clone(), None)), config).unwrap()
 }
 
 pub(super) async fn receive(consumer: &Consumer, rows: usize) -> Vec<i32> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Code, Consumer, ConsumerConfig, Message};
+use client::{Code, Consumer, ConsumerSettings, Message};
 use futures::TryStreamExt as _;
 use model::backup::{RESTORED_VERSION_MIN, day_of_version};
 use model::{Clock as _, DatabaseInfo, TopicId, VgroupId};
@@ -273,7 +273,7 @@ async fn lag_rows(db: &Fixture, topic: TopicId) -> u64 {
 
 /// Returns once the consumer has every live vgroup.
 async fn join(db: &Fixture, group: &str) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in [
         ("group.id", group),
         ("auto.offset.reset", "earliest"),
@@ -284,7 +284,7 @@ async fn join(db: &Fixture, group: &str) -> Consumer {
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
-    let consumer = Consumer::with_service(service, config).unwrap();
+    let consumer = Consumer::in_process(service, config).unwrap();
     consumer.subscribe(["t"]).await.unwrap();
     let live = database(db).vgroups.clone();
     let is_assigned = |vgroup: &VgroupId| consumer.membership().vgroups.contains(&("t".to_owned(), vgroup.0));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Code, Consumer, ConsumerConfig};
+use client::{Code, Consumer, ConsumerSettings};
 
 use super::{Fixture, for_60_tables};
 
@@ -22,7 +22,7 @@ async fn join(db: &Fixture, reset: &str, auto_commit: bool) -> Consumer {
 }
 
 async fn join_group(db: &Fixture, group: &str, reset: &str, auto_commit: bool) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in [
         ("group.id", group),
         ("auto.offset.reset", reset),
@@ -33,7 +33,7 @@ async fn join_group(db: &Fixture, group: &str, reset: &str, auto_commit: bool) -
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
-    let consumer = Consumer::with_service(service, config).unwrap();
+    let consumer = Consumer::in_process(service, config).unwrap();
     consumer.subscribe(["t"]).await.unwrap();
     consumer
 }
@@ -167,7 +167,7 @@ async fn a_group_without_commits_keeps_the_parent_that_its_member_has_skipped() 
 
 /// Joins with `earliest`, waits for the vgroups `assigned`, and leaves all but `read` paused.
 async fn join_paused(db: &Fixture, is_snapshot: bool, assigned: &[u32], read: &[u32]) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in [
         ("group.id", "g"),
         ("auto.offset.reset", "earliest"),
@@ -177,7 +177,7 @@ async fn join_paused(db: &Fixture, is_snapshot: bool, assigned: &[u32], read: &[
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
-    let consumer = Consumer::with_service(service, config).unwrap();
+    let consumer = Consumer::in_process(service, config).unwrap();
     consumer.pause_new_vgroups(true);
     consumer.subscribe(["t"]).await.unwrap();
     await_vgroups(&consumer, assigned).await;

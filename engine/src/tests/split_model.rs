@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use arrow::datatypes::Int32Type;
-use client::{Code, Consumer, ConsumerConfig, Message};
+use client::{Code, Consumer, ConsumerSettings, Message};
 use mnode::{KafkaLease, KafkaMember, KafkaMembers};
 use model::{ConsumerId, TopicId, VgroupId};
 use rand::rngs::StdRng;
@@ -121,7 +121,7 @@ pub(super) fn check_commit(result: client::Result<()>) {
 }
 
 async fn join(db: &Fixture, is_snapshot: bool) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in [
         ("group.id", "g"),
         ("auto.offset.reset", "earliest"),
@@ -132,7 +132,7 @@ async fn join(db: &Fixture, is_snapshot: bool) -> Consumer {
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
-    let consumer = Consumer::with_service(service, config).unwrap();
+    let consumer = Consumer::in_process(service, config).unwrap();
     consumer.pause_new_vgroups(true);
     consumer.subscribe(["t"]).await.unwrap();
     consumer

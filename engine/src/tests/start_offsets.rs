@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Consumer, ConsumerConfig, Message};
+use client::{Consumer, ConsumerSettings, Message};
 
 use super::consumer::receive;
 use super::{Fixture, for_60_tables};
@@ -23,13 +23,13 @@ async fn join(db: &Fixture, reset: &str) -> Consumer {
 }
 
 async fn join_with(db: &Fixture, reset: &str, auto_commit: &str, topics: &[&str]) -> Consumer {
-    let mut config = ConsumerConfig::default();
+    let mut config = ConsumerSettings::default();
     for (key, value) in [("group.id", "g"), ("auto.offset.reset", reset), ("enable.auto.commit", auto_commit)]
     {
         config.set(key, value).unwrap();
     }
     let service = Arc::new(db.engine.subscriptions(db.root.clone(), None));
-    let consumer = Consumer::with_service(service, config).unwrap();
+    let consumer = Consumer::in_process(service, config).unwrap();
     consumer.subscribe(topics.iter().copied()).await.unwrap();
     consumer
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{Consumer, ConsumerConfig};
+use client::{Consumer, ConsumerSettings};
 use engine::{IntegrationLimits, Session};
 use executor::{Executor, Host, Settings};
 use model::Result;
@@ -76,10 +76,7 @@ impl Host for EngineHost {
         self.services.integrations.source_session(&self.session, call).await
     }
 
-    fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
-        Consumer::with_service(
-            Arc::new(self.services.engine.subscriptions(self.session.clone(), None)),
-            config,
-        )
+    fn consumer(&self, config: ConsumerSettings) -> Result<Consumer> {
+        Consumer::in_process(Arc::new(self.services.engine.subscriptions(self.session.clone(), None)), config)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{Connection, ConnectionSettings, Consumer, ConsumerConfig, Renewable};
+use client::{Connection, ConnectionSettings, Consumer, ConsumerSettings, Renewable};
 use executor::{Executor, Host};
 use futures::future::OptionFuture;
 use grpc::{decode_body, encode_body};
@@ -146,7 +146,7 @@ impl Host for RemoteHost {
         decode_body(&self.connection.source_session(encode_body(&call)?).await?)
     }
 
-    fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
-        self.connection.consumer(config)
+    fn consumer(&self, config: ConsumerSettings) -> Result<Consumer> {
+        self.connection.consumer_with(config)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use client::{Code, ConnectOptions, Connection};
+use client::{Code, Connection, ConnectionSettings};
 use futures::TryStreamExt as _;
 
 use super::restored::{Backups, consume, prepare, stored, write};
@@ -282,9 +282,10 @@ async fn snapshots_are_for_root_and_are_released() {
     prepare(&server, "VGROUPS 1");
     server.sql("CREATE USER ann PASS 'Secret-123'");
     let host = server.address().to_owned();
-    let ann =
-        ConnectOptions { host, user: "ann".into(), password: "Secret-123".into(), ..Default::default() };
-    let refused = Connection::connect(ann).await.unwrap().begin_backup().await.unwrap_err();
+    let mut ann = ConnectionSettings::new(host);
+    ann.user = "ann".into();
+    ann.password = "Secret-123".into();
+    let refused = Connection::open(ann).await.unwrap().begin_backup().await.unwrap_err();
     assert_eq!(refused.code(), Code::NoPrivilege);
 
     let connection = connect(&server).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use client::{Code, ConnectOptions, Connection};
+use client::{Code, Connection, ConnectionSettings};
 use serde_json::Value as Json;
 
 use super::{live_vgroups, rest};
@@ -53,8 +53,9 @@ async fn captured_queries_give_the_same_answers_on_three_nodes_as_on_one() {
     for cases in by_setup.values() {
         let zone = cases[0]["zone"].as_str().unwrap_or("UTC");
         let connect = async |host: String| {
-            let options = ConnectOptions { host, zone: zone.to_owned(), ..ConnectOptions::default() };
-            Connection::connect(options).await.unwrap()
+            let mut options = ConnectionSettings::new(host);
+            options.zone = zone.into();
+            Connection::open(options).await.unwrap()
         };
         let (one, any) = (connect(single.address().to_owned()).await, connect(cluster.endpoint(1)).await);
         for statement in cases[0]["setup"].as_array().unwrap() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Connection, ConsumerConfig, Value, Writer};
+use client::{AutoOffsetReset, Connection, ConsumerSettings, Value, Writer};
 use tokio::task::JoinHandle;
 
 use crate::support::{Cluster, ClusterOptions, SECRET, number, query, wait_for};
@@ -102,8 +102,9 @@ async fn a_rolling_restart_fails_no_kind_of_request() {
     let inserts = statements(|n| format!("INSERT INTO d.n VALUES ({}, 1)", START_MS + n));
     let queries = statements(|_| "SELECT COUNT(*) FROM d.s".to_owned());
     let writes = writes(&connection).await;
-    let config = ConsumerConfig { auto_offset_reset: AutoOffsetReset::Earliest, ..ConsumerConfig::new("g") };
-    let consumer = Arc::new(connection.consumer(config).unwrap());
+    let mut config = ConsumerSettings::new("g");
+    config.auto_offset_reset = AutoOffsetReset::Earliest;
+    let consumer = Arc::new(connection.consumer_with(config).unwrap());
     consumer.subscribe(["t"]).await.unwrap();
     let delivered = Arc::new(parking_lot::Mutex::new(BTreeSet::new()));
     let rows = Arc::clone(&delivered);

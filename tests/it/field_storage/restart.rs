@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use client::{Code, ConnectOptions, Connection, RetryPolicy};
+use client::{Code, Connection, ConnectionSettings, RetryPolicy};
 
 use crate::support::{Server, connect, number, query, wait_for};
 
@@ -12,10 +12,10 @@ const LIVE: i64 = 20;
 
 /// Asks how many rows there are, as one who has just come. `None` where nobody answers.
 async fn ask(address: &str) -> Option<i64> {
-    let options =
-        ConnectOptions { host: address.to_owned(), retry: RetryPolicy::never(), ..ConnectOptions::default() };
+    let mut options = ConnectionSettings::new(address);
+    options.retry = RetryPolicy::never();
     let answer = async {
-        let connection = Connection::connect(options).await?;
+        let connection = Connection::open(options).await?;
         connection.sql("SELECT COUNT(*) FROM d.live").await?.rows().await
     };
     match answer.await {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 
 use super::receiver::Receiver;
 use super::{Fixture, Session, create_statement};
@@ -29,13 +29,10 @@ async fn a_disabled_integration_a_paused_stream_and_a_paused_alert_miss_nothing(
         fixture.run(sql).await;
     }
     let host = fixture.server.address().to_owned();
-    let options = ConnectOptions {
-        host,
-        user: "ann".into(),
-        password: "Secret_123".into(),
-        ..ConnectOptions::default()
-    };
-    Session(Connection::connect(options).await.unwrap()).run("CREATE ALERT hot ON d.m WHEN v = 19").await;
+    let mut options = ConnectionSettings::new(host);
+    options.user = "ann".into();
+    options.password = "Secret_123".into();
+    Session(Connection::open(options).await.unwrap()).run("CREATE ALERT hot ON d.m WHEN v = 19").await;
     fixture.run("REVOKE READ ON d.* FROM ann").await;
     // It has never run, so it has committed nothing.
     fixture.run(&create_statement("hook", &receiver.url(), "").replace(" WITH", " DISABLED WITH")).await;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{Connection, Consumer, ConsumerConfig, Error, Message};
+use client::{Connection, Consumer, ConsumerSettings, Error, Message};
 use futures::StreamExt as _;
 use serde_json::{Map, Value as Json};
 
@@ -56,12 +56,12 @@ impl Program {
         let parameters: BTreeMap<String, BTreeMap<String, String>> =
             serde_json::from_value(program.line["consumers"].clone()).expect("consumers");
         for (name, parameters) in parameters {
-            let mut config = ConsumerConfig::default();
+            let mut config = ConsumerSettings::default();
             for (key, value) in parameters {
                 let value = if key == "group.id" { program.rename(&value) } else { value };
                 config.set(&key, &value).map_err(|e| format!("{key}: {e}"))?;
             }
-            let consumer = program.connection.consumer(config).map_err(|e| e.to_string())?;
+            let consumer = program.connection.consumer_with(config).map_err(|e| e.to_string())?;
             program.consumers.insert(name, consumer);
         }
         Ok(program)

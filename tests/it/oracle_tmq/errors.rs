@@ -1,6 +1,6 @@
 //! `tmq_errors.jsonl`: wrong and borderline uses, with code and text.
 
-use client::{Connection, Consumer, ConsumerConfig, Error};
+use client::{Connection, Consumer, ConsumerSettings, Error};
 use serde_json::Value as Json;
 
 use super::{Outcomes, compare_end, lines, list, run, text, texts};
@@ -18,8 +18,8 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
-    fn config(&self, group: &str) -> ConsumerConfig {
-        let mut config = ConsumerConfig::new(group);
+    fn config(&self, group: &str) -> ConsumerSettings {
+        let mut config = ConsumerSettings::new(group);
         config.set("auto.offset.reset", "earliest").expect("a value");
         config.set("enable.auto.commit", "false").expect("a value");
         config.connect.host = self.server.address().to_owned();
@@ -60,8 +60,9 @@ impl Session<'_> {
         match state {
             "polled" => drop(drain(&self.consumer).await.expect("poll")),
             "snapshot mode, before the first message" => {
-                self.consumer =
-                    self.connection.consumer(self.config("snapshot").with_snapshot()).expect("new");
+                let mut config = self.config("snapshot");
+                config.snapshot = true;
+                self.consumer = self.connection.consumer_with(config).expect("new");
                 self.consumer.subscribe(["td"]).await.expect("subscribe");
             }
             "snapshot mode, all polled" => drop(drain(&self.consumer).await.expect("poll")),
@@ -160,7 +161,7 @@ impl Session<'_> {
         if action["enable.replay"].as_bool() == Some(true) {
             let mut config = self.config("replaying");
             config.enable_replay = true;
-            let consumer = self.connection.consumer(config).map_err(|e| e.to_string())?;
+            let consumer = self.connection.consumer_with(config).map_err(|e| e.to_string())?;
             let done = consumer.subscribe(topics).await;
             consumer.close().await.map_err(|e| e.to_string())?;
             return Ok(done);
@@ -173,7 +174,7 @@ impl Session<'_> {
         for (key, value) in parameters.as_object().into_iter().flatten() {
             config.set(key, value.as_str().unwrap_or_default()).map_err(|e| e.to_string())?;
         }
-        match (Consumer::new(config).await, wanted) {
+        match (Consumer::open(config).await, wanted) {
             (Ok(_), "handle") | (Err(_), "no handle") => Ok(()),
             (got, _) => Err(format!("{got:?}, wanted {wanted}")),
         }
@@ -182,7 +183,7 @@ impl Session<'_> {
 
 fn set(arguments: &Json, wanted: &Json) -> Checked {
     let [key, value] = [&arguments[0], &arguments[1]].map(|a| a.as_str().unwrap_or_default());
-    let got = ConsumerConfig::default().set(key, value).map_or_else(|e| e.number(), |()| 0);
+    let got = ConsumerSettings::default().set(key, value).map_or_else(|e| e.number(), |()| 0);
     if Some(i64::from(got)) == wanted.as_i64() { Ok(()) } else { Err(format!("{got}, wanted {wanted}")) }
 }
 
@@ -191,18 +192,18 @@ async fn errors_as_captured() {
     let server = Server::start();
     let connection = connect(&server).await;
     query(&connection, "alter all dnodes 'mqRebalanceInterval' '1'").await;
-    let consumer = connection.consumer(ConsumerConfig::new("g")).expect("a consumer");
+    let consumer = connection.consumer_with(ConsumerSettings::new("g")).expect("a consumer");
     let mut session = Session { server: &server, connection, consumer, state: String::new() };
     let mut consumer = session.config("g");
     consumer.heartbeat_interval_ms = 1_000;
-    session.consumer = session.connection.consumer(consumer).expect("a consumer");
+    session.consumer = session.connection.consumer_with(consumer).expect("a consumer");
     let lines = lines("tmq_errors.jsonl");
     // What a later release allows changes what other lines stand on, and so comes last.
     let is_later = |line: &&Json| list::reason(text(line, "id")).is_some_and(|reason| reason == "3.4");
     let (later, lines): (Vec<_>, Vec<_>) = lines.iter().partition(is_later);
     let mut outcomes = Outcomes::new();
     for line in lines.into_iter().chain(later) {
-        if session.consumer.config().is_snapshot_enabled() && line["action"]["state"].is_null() {
+        if session.consumer.settings().snapshot && line["action"]["state"].is_null() {
             session.consumer.close().await.expect("close");
         }
         let outcome = match text(line, "kind") {

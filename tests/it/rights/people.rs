@@ -1,6 +1,6 @@
 //! Who comes: one user for each kind of right, on one database with one topic.
 
-use client::{Code, ConnectOptions, Connection, Error};
+use client::{Code, Connection, ConnectionSettings, Error};
 
 use crate::support::{Server, connect, query};
 
@@ -19,13 +19,10 @@ pub fn topic_of(role: &str) -> &'static str {
 }
 
 pub async fn connect_as(server: &Server, user: &str) -> Connection {
-    let options = ConnectOptions {
-        host: server.address().to_owned(),
-        user: user.to_owned(),
-        password: PASSWORD.to_owned(),
-        ..ConnectOptions::default()
-    };
-    Connection::connect(options).await.expect("the user logs in")
+    let mut options = ConnectionSettings::new(server.address());
+    options.user = user.into();
+    options.password = PASSWORD.into();
+    Connection::open(options).await.expect("the user logs in")
 }
 
 /// What a statement is refused with.

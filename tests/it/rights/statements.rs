@@ -98,9 +98,9 @@ async fn what_one_may_not_see_answers_as_what_is_not_there() {
     query(&people.root, "CREATE DATABASE nanos PRECISION 'ns' VGROUPS 1").await;
     let mut precisions = Vec::new();
     for database in ["nanos", "manos"] {
-        let mut options = people.nobody().options().clone();
+        let mut options = people.nobody().settings().clone();
         options.database = database.to_owned();
-        let connection = Connection::connect(options).await.expect("logged in");
+        let connection = Connection::open(options).await.expect("logged in");
         precisions.push(query(&connection, "SELECT now()").await.columns()[0].precision);
     }
     assert_eq!(precisions[0], precisions[1]);

@@ -175,13 +175,10 @@ async fn an_alert_says_why_it_cannot_be_created_or_run() {
     f.run("CREATE TABLE d.n (ts TIMESTAMP, v INT, w INT)").await;
     f.run("CREATE USER u PASS 'Secret_123'").await;
     f.run("GRANT READ ON d.* TO u").await;
-    let options = client::ConnectOptions {
-        host: f.server.address().to_owned(),
-        user: "u".into(),
-        password: "Secret_123".into(),
-        ..client::ConnectOptions::default()
-    };
-    let user = Session(client::Connection::connect(options).await.unwrap());
+    let mut options = client::ConnectionSettings::new(f.server.address());
+    options.user = "u".into();
+    options.password = "Secret_123".into();
+    let user = Session(client::Connection::open(options).await.unwrap());
     user.run("CREATE ALERT a ON d.n WHEN v > 5").await;
     for (sql, code) in [
         ("CREATE ALERT a ON d.m WHEN v > 5", Code::RuleExists),

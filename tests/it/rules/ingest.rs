@@ -111,13 +111,10 @@ async fn a_chain_saves_only_while_its_owner_may_write() {
     session.run("CREATE USER ann PASS 'Secret_123'").await;
     session.run("GRANT CREATE INTEGRATION TO ann").await;
     let host = fixture.server.address().to_owned();
-    let options = client::ConnectOptions {
-        host,
-        user: "ann".into(),
-        password: "Secret_123".into(),
-        ..Default::default()
-    };
-    let ann = Session(client::Connection::connect(options).await.unwrap());
+    let mut options = client::ConnectionSettings::new(host);
+    options.user = "ann".into();
+    options.password = "Secret_123".into();
+    let ann = Session(client::Connection::open(options).await.unwrap());
     ann.run(&Chain::new("saver").node("save", "telemetry.TbMsgTimeseriesNode", json!({})).statement(""))
         .await;
     session.run("ALTER RULE CHAIN saver SET ROOT").await;

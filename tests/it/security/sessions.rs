@@ -2,29 +2,24 @@
 
 use std::time::Duration;
 
-use client::{Code, ConnectOptions, Connection, RetryPolicy, TimeUnit, Value, Writer};
+use client::{Code, Connection, ConnectionSettings, RetryPolicy, TimeUnit, Value, Writer};
 
 use crate::support::one_table::{START_MS, reading, values, write};
 use crate::support::{Server, connect, next_message, number, query, read_to_the_end, refusal, sql_refusal};
 
-fn start() -> (Server, ConnectOptions) {
+fn start() -> (Server, ConnectionSettings) {
     let server = Server::start_with(&["--held-clock", "--session-idle-timeout-ms", "60000"]);
     server.sql(
         "CREATE DATABASE d VGROUPS 1 KEEP 36500; CREATE TABLE d.n (ts TIMESTAMP, v INT);
          CREATE TOPIC t AS SELECT ts, v FROM d.n; CREATE USER ann PASS 'Secret-1';
          GRANT ALL ON d.* TO ann; GRANT SUBSCRIBE ON t TO ann",
     );
-    // Names every field, as programs may: a new field would break them.
-    let options = ConnectOptions {
-        host: server.address().into(),
-        user: "ann".into(),
-        password: "Secret-1".into(),
-        database: "d".into(),
-        zone: String::new(),
-        connect_timeout: Duration::from_secs(60),
-        retry: RetryPolicy::never(),
-        replicates: false,
-    };
+    let mut options = ConnectionSettings::new(server.address());
+    options.user = "ann".into();
+    options.password = "Secret-1".into();
+    options.database = "d".into();
+    options.connect_timeout = Duration::from_secs(60);
+    options.retry = RetryPolicy::never();
     (server, options)
 }
 
@@ -39,7 +34,7 @@ async fn push(writer: &Writer, v: i64) {
 async fn every_path_logs_in_again_after_the_idle_timeout() {
     let (server, options) = start();
     let expire = || server.advance(Duration::from_secs(61));
-    let [sql, writing, consuming] = [(); 3].map(|()| Connection::connect(options.clone()));
+    let [sql, writing, consuming] = [(); 3].map(|()| Connection::open(options.clone()));
     let (sql, writing, consuming) = tokio::try_join!(sql, writing, consuming).unwrap();
     let writer = writing.writer("d", "n").await.unwrap();
     expire();
@@ -56,7 +51,7 @@ async fn every_path_logs_in_again_after_the_idle_timeout() {
 async fn logouts_under_load_neither_lose_nor_repeat_rows() {
     const ROWS: i64 = 2_000;
     let (_server, options) = start();
-    let ann = Connection::connect(options).await.unwrap();
+    let ann = Connection::open(options).await.unwrap();
     let writer = ann.writer("d", "n").await.unwrap();
     for v in 0..ROWS {
         push(&writer, v).await;
@@ -86,9 +81,9 @@ async fn revoked_credentials_stop_open_writers_and_consumers() {
     ] {
         let (server, mut options) = start();
         if revoke.contains("TOKEN") {
-            options = options.with_token(server.sql("CREATE TOKEN k FROM USER ann").lines().nth(1).unwrap());
+            options.token = Some(server.sql("CREATE TOKEN k FROM USER ann").lines().nth(1).unwrap().into());
         }
-        let (root, ann) = (connect(&server).await, Connection::connect(options).await.unwrap());
+        let (root, ann) = (connect(&server).await, Connection::open(options).await.unwrap());
         let (writer, consumer) = (ann.writer("d", "n").await.unwrap(), reading(&ann, "g", "earliest").await);
         push(&writer, 0).await;
         writer.flush().await.unwrap();

@@ -1,6 +1,6 @@
 //! Crashes, a full disk, lost executors and revoked privileges lose no message of either kind of source.
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 use rustix::process::Signal;
 
 use super::brokers::{Broker, Kafka, TOPIC};
@@ -134,8 +134,10 @@ async fn revoking_write_pauses_reading(broker: &dyn Broker) {
     fixture
         .server
         .sql("CREATE USER ann PASS 'A-better-1'; GRANT CREATE INTEGRATION TO ann; GRANT WRITE ON d.* TO ann");
-    let (host, user, password) = (fixture.server.address().to_owned(), "ann".into(), "A-better-1".into());
-    let ann = Connection::connect(ConnectOptions { host, user, password, ..ConnectOptions::default() });
+    let mut settings = ConnectionSettings::new(fixture.server.address());
+    settings.user = "ann".into();
+    settings.password = "A-better-1".into();
+    let ann = Connection::open(settings);
     Session(ann.await.unwrap()).run(&format!("CREATE SOURCE src {} {INTO}", broker.source(TOPIC, ""))).await;
     await_shown(&fixture, "state", "Active").await;
     broker.send_readings(0..10);

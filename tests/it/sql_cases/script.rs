@@ -13,7 +13,7 @@
 //! | `-- text` | A comment, which failures repeat. |
 
 use chrono::DateTime;
-use client::{ConnectOptions, Connection, Error, Value};
+use client::{Connection, ConnectionSettings, Error, Value};
 
 use crate::support::{Server, connect, query};
 
@@ -113,13 +113,10 @@ impl Session {
     }
 
     async fn set_zone(&mut self, zone: &str) {
-        let options = ConnectOptions {
-            host: self.server.address().to_owned(),
-            database: self.connection.database(),
-            zone: zone.to_owned(),
-            ..ConnectOptions::default()
-        };
-        self.connection = Connection::connect(options).await.expect("the server answers");
+        let mut options = ConnectionSettings::new(self.server.address());
+        options.database = self.connection.database();
+        options.zone = zone.into();
+        self.connection = Connection::open(options).await.expect("the server answers");
     }
 
     async fn insert_series(&self, arguments: &str) {

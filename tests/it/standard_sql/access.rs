@@ -1,6 +1,6 @@
 //! Standard SQL reaches only what the dialect reaches.
 
-use client::{Code, ConnectOptions, Connection, SqlDialect};
+use client::{Code, Connection, ConnectionSettings, SqlDialect};
 
 use super::{error, lines, start};
 use crate::support::{Server, query};
@@ -16,9 +16,11 @@ async fn limited_user(server: &Server, root: &Connection) -> Connection {
     ] {
         query(root, sql).await;
     }
-    let (host, user, password) = (server.address().to_owned(), "ann".into(), "Ann-passw0rd!".into());
-    let options = ConnectOptions { host, user, password, database: "d".into(), ..ConnectOptions::default() };
-    let ann = Connection::connect(options).await.unwrap();
+    let mut options = ConnectionSettings::new(server.address());
+    options.user = "ann".into();
+    options.password = "Ann-passw0rd!".into();
+    options.database = "d".into();
+    let ann = Connection::open(options).await.unwrap();
     ann.set_dialect(SqlDialect::Standard);
     ann
 }

@@ -1,6 +1,6 @@
 //! Streams across restarts, pauses, retention, splits and errors.
 
-use client::{ConnectOptions, Connection};
+use client::{Connection, ConnectionSettings};
 
 use super::{caught_up, sorted_rows};
 use crate::support::{Server, connect, consumer, number, query, read_to_the_end, wait_for};
@@ -196,8 +196,10 @@ async fn an_error_is_shown_until_its_cause_is_removed() {
     query(&root, &format!("CREATE USER ann PASS '{password}'")).await;
     query(&root, "GRANT READ ON d.* TO ann").await;
     query(&root, "GRANT ALL ON results.* TO ann").await;
-    let (host, user, password) = (server.address().to_owned(), "ann".to_owned(), password.to_owned());
-    let ann = Connection::connect(ConnectOptions { host, user, password, ..ConnectOptions::default() }).await;
+    let mut settings = ConnectionSettings::new(server.address());
+    settings.user = "ann".into();
+    settings.password = password.into();
+    let ann = Connection::open(settings).await;
     create_rollup(&ann.unwrap()).await;
 
     for (second, cause, code, remedy) in [

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{ConnectOptions, Connection, Rows};
+use client::{Connection, ConnectionSettings, Rows};
 use parking_lot::{Condvar, Mutex};
 use rustix::process::Signal;
 
@@ -154,12 +154,10 @@ impl Cluster {
         connect_with(self.connect_options(self.endpoint(id))).await
     }
 
-    fn connect_options(&self, host: String) -> ConnectOptions {
-        let options = ConnectOptions { host, ..ConnectOptions::default() };
-        match &self.options.ca_file {
-            Some(file) => options.with_tls_ca(file),
-            None => options,
-        }
+    fn connect_options(&self, host: String) -> ConnectionSettings {
+        let mut settings = ConnectionSettings::new(host);
+        settings.tls_ca_file = self.options.ca_file.clone().map(Into::into);
+        settings
     }
 
     /// SIGKILL.

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use client::{Code, ConnectOptions, Connection, Consumer, ConsumerConfig, Rows};
+use client::{Code, Connection, ConnectionSettings, Consumer, ConsumerSettings, Rows};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{PATIENCE, Server};
@@ -17,11 +17,11 @@ static CONNECTIONS: LazyLock<Runtime> =
 
 /// A connection to the server.
 pub async fn connect(server: &Server) -> Connection {
-    connect_with(ConnectOptions { host: server.address().to_owned(), ..ConnectOptions::default() }).await
+    connect_with(ConnectionSettings::new(server.address())).await
 }
 
-pub(super) async fn connect_with(options: ConnectOptions) -> Connection {
-    CONNECTIONS.spawn(Connection::connect(options)).await.unwrap().expect("the server answers")
+pub(super) async fn connect_with(options: ConnectionSettings) -> Connection {
+    CONNECTIONS.spawn(Connection::open(options)).await.unwrap().expect("the server answers")
 }
 
 /// All rows of a statement that must succeed.
@@ -52,12 +52,12 @@ pub async fn number(connection: &Connection, sql: &str) -> i64 {
 
 /// A consumer of `group` with the shortest timeouts there are, and these parameters.
 pub fn consumer(connection: &Connection, group: &str, parameters: &[(&str, &str)]) -> Consumer {
-    let mut config = ConsumerConfig::new(group);
+    let mut config = ConsumerSettings::new(group);
     let shortest = [("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")];
     for (key, value) in shortest.iter().chain(parameters) {
         config.set(key, value).unwrap_or_else(|e| panic!("{key}={value}: {e}"));
     }
-    connection.consumer(config).expect("a consumer")
+    connection.consumer_with(config).expect("a consumer")
 }
 
 /// Looks until `done` holds. The bound is for a hang, not a measurement.

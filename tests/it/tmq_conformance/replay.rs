@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Code, ConsumerConfig};
+use client::{Code, ConsumerSettings};
 
 use super::{all, column, prepared, run};
 use crate::support::{Sentinel, Server, consumer, next_message, query};
@@ -54,9 +54,9 @@ async fn a_super_table_in_two_vgroups_comes_back_in_write_order() {
         let row = format!("({}, {v}, 'x')", super::START_MS + v);
         query(&connection, &format!("INSERT INTO d.{table} USING d.st TAGS (1, 'w') VALUES {row}")).await;
     }
-    let mut config = ConsumerConfig::new("g").with("auto.offset.reset", "earliest").expect("a policy");
+    let mut config = ConsumerSettings::new("g").with("auto.offset.reset", "earliest").expect("a policy");
     (config.enable_replay, config.messages_ahead) = (true, 1);
-    let consumer = connection.consumer(config).expect("a consumer");
+    let consumer = connection.consumer_with(config).expect("a consumer");
     consumer.set_replay_speed(1_000_000.0).expect("a speed");
     consumer.subscribe(["t"]).await.expect("subscribe");
     let messages = all(&consumer).await;

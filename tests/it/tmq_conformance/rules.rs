@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
-use client::{Code, Consumer, ConsumerConfig};
+use client::{Code, Consumer, ConsumerSettings};
 use parking_lot::Mutex;
 
 use super::{all, column, start, subscribed, write};
@@ -101,12 +101,12 @@ async fn a_callback_uses_its_consumer() {
             asked.fetch_add(1, Ordering::Relaxed);
         }
     };
-    let config = ConsumerConfig::new("g")
+    let config = ConsumerSettings::new("g")
         .with("auto.offset.reset", "earliest")
         .and_then(|config| config.with("auto.commit.interval.ms", "1"))
         .expect("parameters")
         .on_auto_commit(callback);
-    let consumer = Arc::new(connection.consumer(config).expect("a consumer"));
+    let consumer = Arc::new(connection.consumer_with(config).expect("a consumer"));
     place.set(Arc::downgrade(&consumer)).expect("once");
     consumer.subscribe(["t"]).await.expect("subscribe");
     let mut seen = 0;

@@ -3,7 +3,7 @@
 //! `tests/fixtures/upgrade/services.sh` describes the state. No test advances the clock: three hours after the start,
 //! the cleanup would delete the old dead letters, cleared alarms and backlogs.
 
-use client::{ConnectOptions, Connection, TimeUnit};
+use client::{Connection, ConnectionSettings, TimeUnit};
 use mqtt_protocol_core::mqtt::packet::{ContentType, CorrelationData, Property, ResponseTopic, UserProperty};
 use serde_json::{Value, json};
 
@@ -274,8 +274,9 @@ async fn write_lines(fixture: &str) {
     let server = start(fixture);
     for round in ROUNDS {
         let (host, database) = (server.address().to_owned(), format!("plant_{round}"));
-        let options = ConnectOptions { host, database, ..ConnectOptions::default() };
-        let connection = Connection::connect(options).await.unwrap();
+        let mut options = ConnectionSettings::new(host);
+        options.database = database;
+        let connection = Connection::open(options).await.unwrap();
         let line = "weather,town=Oslo,floor=2 degrees=2.5 1700000000001";
         connection.write_lines(line, TimeUnit::Millisecond).await.unwrap();
         assert_eq!(

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
+use client::{AutoOffsetReset, Consumer, ConsumerSettings, Message};
 use model::cold::ColdCollect as _;
 use model::integration::StartOffset;
 use model::{Error, Result};
@@ -146,17 +146,16 @@ impl<H: Handler> Managed<H> {
         }
     }
 
-    fn consumer_config(&self) -> ConsumerConfig {
-        ConsumerConfig {
-            client_id: self.options.client_id.clone(),
-            auto_offset_reset: AutoOffsetReset::Earliest,
-            enable_auto_commit: false,
-            session_timeout_ms: self.options.session_timeout_ms.max(SESSION_TIMEOUT_MS_MIN),
-            heartbeat_interval_ms: 1_000,
-            // Both are small against a partition's queue, because a pause discards what was prefetched.
-            min_poll_rows: 2_048,
-            messages_ahead: 4,
-            ..ConsumerConfig::new(self.options.group.clone())
-        }
+    fn consumer_config(&self) -> ConsumerSettings {
+        let mut settings = ConsumerSettings::new(self.options.group.clone());
+        settings.client_id = self.options.client_id.clone();
+        settings.auto_offset_reset = AutoOffsetReset::Earliest;
+        settings.enable_auto_commit = false;
+        settings.session_timeout_ms = self.options.session_timeout_ms.max(SESSION_TIMEOUT_MS_MIN);
+        settings.heartbeat_interval_ms = 1_000;
+        // Both are small against a partition's queue, because a pause discards what was prefetched.
+        settings.min_poll_rows = 2_048;
+        settings.messages_ahead = 4;
+        settings
     }
 }

@@ -140,7 +140,7 @@ impl Host for Server {
         Ok(WalEpoch(1))
     }
 
-    fn consumer(&self, _: client::ConsumerConfig) -> Result<client::Consumer> {
+    fn consumer(&self, _: client::ConsumerSettings) -> Result<client::Consumer> {
         Err(Error::of(Code::Unreachable))
     }
 }

@@ -79,7 +79,7 @@ impl Host for Server {
         Err(Error::of(Code::Unreachable))
     }
 
-    fn consumer(&self, _: client::ConsumerConfig) -> Result<client::Consumer> {
+    fn consumer(&self, _: client::ConsumerSettings) -> Result<client::Consumer> {
         Err(Error::of(Code::GroupLimit))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use client::{ConnectOptions, Connection, Writer, WriterOptions};
+use client::{Connection, ConnectionSettings, Writer, WriterOptions};
 
 use super::tidemark::{DATABASE, STABLE, Tidemark, run};
 use crate::error::{Error, Result};
@@ -37,7 +37,7 @@ impl Cluster {
             nodes.insert(dnode, node);
         }
         let host = nodes.values().map(|node| node.address.as_str()).collect::<Vec<_>>().join(",");
-        let connection = Connection::connect(ConnectOptions { host, ..ConnectOptions::default() }).await?;
+        let connection = Connection::open(ConnectionSettings::new(host)).await?;
         let (cluster, started) = (Self { connection, nodes }, now());
         let voters =
             "SELECT COUNT(*) FROM information_schema.ins_mnodes WHERE `role` IN ('leader', 'follower')";

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use client::{ConnectOptions, Connection, Writer, WriterOptions};
+use client::{Connection, ConnectionSettings, Writer, WriterOptions};
 use tempfile::TempDir;
 
 use super::folder;
@@ -105,8 +105,7 @@ impl Tidemark {
 
     /// A connection of its own.
     pub async fn connect(&self) -> Result<Connection> {
-        let options = ConnectOptions { host: self.address.clone(), ..ConnectOptions::default() };
-        Ok(Connection::connect(options).await?)
+        Ok(Connection::open(ConnectionSettings::new(&self.address)).await?)
     }
 
     /// Makes [`DATABASE`] with [`STABLE`].

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{AutoOffsetReset, ConsumerConfig};
+use client::{AutoOffsetReset, ConsumerSettings};
 use parking_lot::Mutex;
 
 use crate::error::{Error, Result};
@@ -58,10 +58,10 @@ pub struct Read {
 impl Reading<'_> {
     /// Reads all of it with one consumer.
     pub async fn run(&self, server: &Tidemark) -> Result<Read> {
-        let mut config = ConsumerConfig::new(self.group);
+        let mut config = ConsumerSettings::new(self.group);
         config.auto_offset_reset = AutoOffsetReset::Earliest;
         config.enable_auto_commit = self.commits == Commits::Automatic;
-        let consumer = server.connect().await?.consumer(config)?;
+        let consumer = server.connect().await?.consumer_with(config)?;
         let meter = Meter::start(&server.process)?;
         consumer.subscribe([self.topic]).await?;
         let (mut rows, mut messages) = (0, 0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Consumer, ConsumerConfig};
+use client::{AutoOffsetReset, Consumer, ConsumerSettings};
 
 use super::Bench;
 use super::publish::IN_FLIGHT;
@@ -148,9 +148,9 @@ async fn kill_leader(bench: &Bench) -> Result<(f64, f64)> {
         &format!("SELECT ts, tbname FROM {DATABASE}.{STABLE}"),
     )
     .await?;
-    let mut config = ConsumerConfig::new("failover");
+    let mut config = ConsumerSettings::new("failover");
     config.auto_offset_reset = AutoOffsetReset::Earliest;
-    let consumer = cluster.connection.consumer(config)?;
+    let consumer = cluster.connection.consumer_with(config)?;
     consumer.subscribe(["rows_of_meters"]).await?;
     let writer = cluster.writer(IN_FLIGHT).await?;
     let leader = cluster.take_leader().await?;

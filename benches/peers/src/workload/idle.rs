@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Consumer, ConsumerConfig};
+use client::{Consumer, ConsumerSettings};
 use futures::StreamExt as _;
 use futures::stream;
 use tokio::task::{JoinHandle, JoinSet};
@@ -98,8 +98,8 @@ impl Drop for Waiting {
 }
 
 async fn join(server: &Tidemark, number: u64) -> Result<Waiting> {
-    let config = ConsumerConfig::new(format!("idle{}", number % GROUPS));
-    let consumer = Arc::new(server.connect().await?.consumer(config)?);
+    let config = ConsumerSettings::new(format!("idle{}", number % GROUPS));
+    let consumer = Arc::new(server.connect().await?.consumer_with(config)?);
     consumer.subscribe([Topic::Stable.name()]).await?;
     let polled = Arc::clone(&consumer);
     // Whoever polls on lets the coordinator take vgroups away for those who come later.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Connection, Consumer, ConsumerConfig};
+use client::{Connection, Consumer, ConsumerSettings};
 use tokio::time::interval;
 
 use super::Bench;
@@ -83,9 +83,9 @@ pub async fn run(bench: &Bench) -> Result<Line> {
 }
 
 fn consumer(connection: &Connection) -> Result<Consumer> {
-    let mut config = ConsumerConfig::new(GROUP);
+    let mut config = ConsumerSettings::new(GROUP);
     config.min_poll_rows = 1;
-    Ok(connection.consumer(config)?)
+    Ok(connection.consumer_with(config)?)
 }
 
 /// Waits until the consumer has so many vgroups.

@@ -7,7 +7,7 @@ use async_nats::jetstream::Context;
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy};
 use async_nats::jetstream::stream::Stream;
 use bytes::Bytes;
-use client::{ConsumerConfig, Value, Writer};
+use client::{ConsumerSettings, Value, Writer};
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use tokio::time::{Interval, interval};
@@ -154,9 +154,9 @@ async fn deliveries(
     first_row: u64,
     total: u64,
 ) -> Result<(Vec<Duration>, f64)> {
-    let mut config = ConsumerConfig::new(format!("latency{first_row}"));
+    let mut config = ConsumerSettings::new(format!("latency{first_row}"));
     config.min_poll_rows = 1;
-    let consumer = server.connect().await?.consumer(config)?;
+    let consumer = server.connect().await?.consumer_with(config)?;
     consumer.subscribe([topic.name()]).await?;
     // Resolves `latest`: what is written from here on is delivered.
     consumer.poll(Duration::from_millis(200)).await?;

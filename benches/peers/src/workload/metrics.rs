@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use client::{Connection, Consumer, ConsumerConfig};
+use client::{Connection, Consumer, ConsumerSettings};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -121,7 +121,9 @@ async fn write_beside_readers(
 ) -> Result<(Answer, Latency, f64)> {
     let connection = server.connect().await?;
     Topic::Database.create(&connection).await?;
-    let consumer = connection.consumer(ConsumerConfig { min_poll_rows: 1, ..ConsumerConfig::new("live") })?;
+    let mut settings = ConsumerSettings::new("live");
+    settings.min_poll_rows = 1;
+    let consumer = connection.consumer_with(settings)?;
     consumer.subscribe([Topic::Database.name()]).await?;
     // Resolves `latest`: what is written from here on is delivered.
     consumer.poll(Duration::from_millis(300)).await?;

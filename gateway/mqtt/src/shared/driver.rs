@@ -231,7 +231,7 @@ impl Driver {
     }
 
     fn group(&self) -> &str {
-        &self.consumer.config().group
+        &self.consumer.settings().group
     }
 
     fn partition(&self, message: &Message) -> GroupPartition {

@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use client::{AutoOffsetReset, Consumer, ConsumerConfig};
+use client::{AutoOffsetReset, Consumer, ConsumerSettings};
 use engine::{ClientAccount, Engine};
 use futures::FutureExt as _;
 use model::mqtt::{Filter, Message, Properties};
@@ -87,7 +87,7 @@ impl Member {
     ) -> Result<Self> {
         let account = engine.client_memory().account(LISTENER);
         let service = mqtt.subscriptions(client, filter, group)?.with_account(account.clone());
-        let consumer = Consumer::with_service(Arc::new(service), consumer_config(group, client_id))?;
+        let consumer = Consumer::in_process(Arc::new(service), consumer_config(group, client_id))?;
         let shared = Arc::new(Shared {
             engine: Arc::clone(engine),
             mqtt: Arc::clone(mqtt),
@@ -155,16 +155,15 @@ impl Member {
     }
 }
 
-fn consumer_config(group: &str, client_id: &str) -> ConsumerConfig {
+fn consumer_config(group: &str, client_id: &str) -> ConsumerSettings {
     let fitting = client_id.char_indices().take_while(|(at, c)| at + c.len_utf8() <= CLIENT_ID_BYTES_MAX);
-    ConsumerConfig {
-        client_id: fitting.map(|(_, c)| c).collect(),
-        auto_offset_reset: AutoOffsetReset::Earliest,
-        enable_auto_commit: false,
-        session_timeout_ms: SESSION_TIMEOUT_MS,
-        heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,
-        min_poll_rows: POLL_ROWS,
-        messages_ahead: MESSAGES_AHEAD,
-        ..ConsumerConfig::new(group)
-    }
+    let mut settings = ConsumerSettings::new(group);
+    settings.client_id = fitting.map(|(_, c)| c).collect();
+    settings.auto_offset_reset = AutoOffsetReset::Earliest;
+    settings.enable_auto_commit = false;
+    settings.session_timeout_ms = SESSION_TIMEOUT_MS;
+    settings.heartbeat_interval_ms = HEARTBEAT_INTERVAL_MS;
+    settings.min_poll_rows = POLL_ROWS;
+    settings.messages_ahead = MESSAGES_AHEAD;
+    settings
 }

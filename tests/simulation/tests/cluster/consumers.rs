@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::client::{AutoOffsetReset, Consumer, ConsumerConfig, Message};
+use ::client::{AutoOffsetReset, Consumer, ConsumerSettings, Message};
 use model::Result;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
@@ -67,10 +67,10 @@ async fn member(cluster: Arc<Cluster>, mut random: ChaCha8Rng) {
 async fn consume(client: &Client, until: Instant) -> Result<()> {
     let (engine, session) = start_engine(client.node.components.clone())?;
     let service = engine.subscriptions(session, None);
-    let mut config = ConsumerConfig::new("group");
+    let mut config = ConsumerSettings::new("group");
     config.auto_offset_reset = AutoOffsetReset::Earliest;
     (config.auto_commit_interval_ms, config.session_timeout_ms) = (1_000, 6_000);
-    let consumer = Consumer::with_service(Arc::new(service), config)?;
+    let consumer = Consumer::in_process(Arc::new(service), config)?;
     consumer.subscribe([TOPIC]).await?;
     while Instant::now() < until {
         match consumer.poll(PAUSE).await {

@@ -155,7 +155,7 @@ impl<'a> Group<'a> {
         let temporary = Self { connection, topic, name, is_temporary: true };
         match temporary.drop_if_exists().await {
             Err(error) if error.code() == Code::NoPrivilege => {
-                let name = format!("chain-test-{}", connection.options().user);
+                let name = format!("chain-test-{}", connection.settings().user);
                 Ok(Self { name, is_temporary: false, ..temporary })
             }
             probed => probed.map(|()| temporary),

@@ -47,11 +47,13 @@ pub(super) async fn run(mut runner: Runner) -> Result<()> {
         // The first time there is none.
         let _ = editor.load_history(path);
     }
-    let version = runner.connection.server_version();
+    let (version, settings) = (runner.connection.server_version(), runner.connection.settings());
+    let is_tls = settings.tls || settings.tls_ca_file.is_some();
+    let scheme = if is_tls && !settings.host.starts_with("https://") { "https://" } else { "" };
     note(&format!(
-        "Tidemark {} on {}, server {version}. Type `help` for help, `exit` to quit.",
+        "Tidemark {} on {scheme}{}, server {version}. Type `help` for help, `exit` to quit.",
         env!("CARGO_PKG_VERSION"),
-        runner.connection.options().host
+        settings.host
     ));
     let mut stale = true;
     let mut pending = Pending::default();

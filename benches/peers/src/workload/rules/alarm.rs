@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{AutoOffsetReset, Connection, ConsumerConfig};
+use client::{AutoOffsetReset, Connection, ConsumerSettings};
 use futures::future::try_join;
 use serde_json::json;
 use tokio::time::interval;
@@ -46,9 +46,9 @@ async fn measure(bench: &Bench, has_chain: bool) -> Result<Latency> {
     let writer = server.writer(16).await?;
     Load { writes: WRITE.tables, ..WRITE }.write(&writer, 0).await?;
     let topic = if has_chain { raise_alarms(&connection).await? } else { Topic::Stable.name() };
-    let config =
-        ConsumerConfig { auto_offset_reset: AutoOffsetReset::Latest, ..ConsumerConfig::new("bench") };
-    let consumer = connection.consumer(config)?;
+    let mut config = ConsumerSettings::new("bench");
+    config.auto_offset_reset = AutoOffsetReset::Latest;
+    let consumer = connection.consumer_with(config)?;
     consumer.subscribe([topic.to_owned()]).await?;
     consumer.poll(Duration::from_secs(1)).await?;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::TimestampMillisecondType;
-use client::{Connection, Consumer, ConsumerConfig};
+use client::{Connection, Consumer, ConsumerSettings};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
@@ -190,7 +190,9 @@ pub(super) async fn query(
 pub(super) async fn subscribe(ours: &Ours) -> Result<Consumer> {
     let connection = ours.server.connect().await?;
     Topic::Query.create(&connection).await?;
-    let consumer = connection.consumer(ConsumerConfig { min_poll_rows: 1, ..ConsumerConfig::new("live") })?;
+    let mut settings = ConsumerSettings::new("live");
+    settings.min_poll_rows = 1;
+    let consumer = connection.consumer_with(settings)?;
     consumer.subscribe([Topic::Query.name()]).await?;
     // Resolves `latest`: what is written from here on is delivered.
     consumer.poll(Duration::from_millis(300)).await?;

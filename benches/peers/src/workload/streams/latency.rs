@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{AutoOffsetReset, ConsumerConfig};
+use client::{AutoOffsetReset, ConsumerSettings};
 use futures::future::try_join;
 use tokio::time::interval;
 
@@ -53,9 +53,9 @@ async fn measure(bench: &Bench, has_stream: bool) -> Result<Latency> {
     if has_stream {
         catch_up(&connection).await?;
     }
-    let config =
-        ConsumerConfig { auto_offset_reset: AutoOffsetReset::Latest, ..ConsumerConfig::new("bench") };
-    let consumer = connection.consumer(config)?;
+    let mut config = ConsumerSettings::new("bench");
+    config.auto_offset_reset = AutoOffsetReset::Latest;
+    let consumer = connection.consumer_with(config)?;
     consumer.subscribe(["results".to_owned()]).await?;
     consumer.poll(Duration::from_secs(1)).await?;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{ConfigError, ConsumerConfig};
+use client::{ConfigError, ConsumerSettings};
 use engine::Credentials;
 use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
@@ -79,7 +79,7 @@ impl Subscribe {
             && (self.is_connector("python") || self.is_connector("rust"))
     }
 
-    pub fn format(&self, config: &ConsumerConfig) -> Format {
+    pub fn format(&self, config: &ConsumerSettings) -> Format {
         let mixed_blocks = MIXED_BLOCK_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
         let rows_with_events = ROWS_WITH_EVENTS_CONNECTORS.iter().any(|prefix| self.is_connector(prefix));
         let is_on = |value: &str| value == "1" || value.eq_ignore_ascii_case("true");
@@ -89,12 +89,10 @@ impl Subscribe {
         Format { mixed_blocks, rows_with_events, batch_meta: config.batch_meta, newer_tag_events }
     }
 
-    pub fn consumer_config(&self) -> Result<ConsumerConfig> {
-        let mut config = ConsumerConfig {
-            with_table_name: true,
-            min_poll_rows: POLL_ROWS_DEFAULT,
-            ..ConsumerConfig::default()
-        };
+    pub fn consumer_config(&self) -> Result<ConsumerSettings> {
+        let mut config = ConsumerSettings::default();
+        config.with_table_name = true;
+        config.min_poll_rows = POLL_ROWS_DEFAULT;
         let is_own = |key: &str| {
             [REPLAY_SPEED_KEY, NEWER_TAG_EVENTS_KEY].iter().any(|own| key.eq_ignore_ascii_case(own))
         };

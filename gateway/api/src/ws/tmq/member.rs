@@ -85,7 +85,7 @@ impl Member {
             // The protocol can tell the client only by an error, which would end a program that has chosen to go on.
             if let Some(Skipped { from, to }) = message.skipped() {
                 let (group, topic, vgroup) =
-                    (&self.consumer.config().group, message.topic(), message.vgroup());
+                    (&self.consumer.settings().group, message.topic(), message.vgroup());
                 tracing::warn!(
                     group,
                     topic,
@@ -94,7 +94,7 @@ impl Member {
                     to,
                     "a WebSocket consumer passed a gap in the WAL"
                 );
-                if self.consumer.config().auto_offset_reset == AutoOffsetReset::None
+                if self.consumer.settings().auto_offset_reset == AutoOffsetReset::None
                     && !message.is_truncation()
                 {
                     let detail = format!(

@@ -136,7 +136,7 @@ impl TmqSocket {
         if args.commits_in_connector() {
             consumer.keep_start();
         }
-        let format = args.format(consumer.config());
+        let format = args.format(consumer.settings());
         self.login.describe(&session, client.into());
         self.login.accept(session);
         Ok(Member::new(consumer, format, self.account.clone()))
