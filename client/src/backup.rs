@@ -33,8 +33,7 @@ impl Connection {
     /// Begins an online backup.
     ///
     /// # Errors
-    /// [`Code::NoPrivilege`] unless the user is a super user, [`Code::NotSupported`] if the server is too old, or the
-    /// error of a vgroup that is offline or damaged.
+    /// [`Code::NoPrivilege`] unless the user is a super user, or the error of a vgroup that is offline or damaged.
     #[doc(hidden)]
     pub fn begin_backup(&self) -> BoxFuture<'_, Result<BackupSession>> {
         self.begin_backup_with(BeginRequest { allows_missing: false })
@@ -53,15 +52,7 @@ impl Connection {
     fn begin_backup_with(&self, request: BeginRequest) -> BoxFuture<'_, Result<BackupSession>> {
         Box::pin(async move {
             let begin = |session: Session| async move {
-                let mut call = match session.backup().begin(session.request(request)).await {
-                    Err(status)
-                        if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
-                    {
-                        let error = Error::not_supported("online backup on this server");
-                        return Err(proto::status::to_status(&error.hint("upgrade the server")));
-                    }
-                    call => call?.into_inner(),
-                };
+                let mut call = session.backup().begin(session.request(request)).await?.into_inner();
                 let mut json = Vec::new();
                 while let Some(piece) = call.message().await? {
                     json.extend_from_slice(&piece.listing);

@@ -56,7 +56,8 @@ impl Connection {
     ///
     /// # Errors
     /// [`Code::Unreachable`] if no server answers or TLS fails, [`Code::AuthFailure`] for wrong credentials,
-    /// [`Code::InvalidParameters`] for an invalid address, CA file or time zone.
+    /// [`Code::InvalidParameters`] for an invalid address, CA file or time zone, [`Code::NotSupported`] if the server is
+    /// older than release 0.5.0.
     pub async fn open(settings: ConnectionSettings) -> Result<Self> {
         Self::open_renewable(settings, Renewable::default()).await
     }
@@ -162,24 +163,16 @@ impl Connection {
         })
     }
 
-    /// Which vgroup holds which tables of `database`. `None` from a release that cannot split vgroups.
+    /// Which vgroup holds which tables of `database`.
     ///
     /// For `tidemark replicate`. Not part of the SDK's stable interface.
     #[doc(hidden)]
     #[inline(never)]
-    pub fn layout<'a>(
-        &'a self,
-        database: &'a str,
-    ) -> BoxFuture<'a, Result<Option<v1::DescribeLayoutResponse>>> {
+    pub fn layout<'a>(&'a self, database: &'a str) -> BoxFuture<'a, Result<v1::DescribeLayoutResponse>> {
         Box::pin(async move {
             self.call(Repeat::Always, |session| {
                 let request = session.request(v1::DescribeLayoutRequest { database: database.to_owned() });
-                async move {
-                    match session.sql().describe_layout(request).await {
-                        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
-                        layout => Ok(Some(layout?.into_inner())),
-                    }
-                }
+                async move { Ok(session.sql().describe_layout(request).await?.into_inner()) }
             })
             .await
         })
@@ -202,8 +195,6 @@ impl Connection {
     }
 
     /// Sets the SQL mode for every clone of this connection, as `SET sql_dialect` does. It outlasts reconnects.
-    ///
-    /// On a server that is too old for the mode, statements fail with [`Code::NotSupported`].
     pub fn set_dialect(&self, dialect: SqlDialect) {
         *self.inner.dialect.lock() = dialect;
     }

@@ -8,23 +8,14 @@ use crate::connection::Connection;
 use crate::failure::Repeat;
 
 impl Connection {
-    /// Creates a retention policy or a continuous query that InfluxDB has. `None` from a release that has neither.
+    /// Creates a retention policy or a continuous query that InfluxDB has.
     #[doc(hidden)]
     #[inline(never)]
-    pub fn define_influx(&self, request: DefineRequest) -> BoxFuture<'_, Result<Option<DefineResponse>>> {
+    pub fn define_influx(&self, request: DefineRequest) -> BoxFuture<'_, Result<DefineResponse>> {
         Box::pin(async move {
             self.call(Repeat::Always, |session| {
                 let request = session.request(request.clone());
-                async move {
-                    match session.influx().define(request).await {
-                        Err(status)
-                            if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
-                        {
-                            Ok(None)
-                        }
-                        defined => Ok(Some(defined?.into_inner())),
-                    }
-                }
+                async move { Ok(session.influx().define(request).await?.into_inner()) }
             })
             .await
         })

@@ -1,19 +1,20 @@
 //! One server: its channels, the session there, and its health.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use model::{Code, Error, Result, SqlDialect};
+use model::{Code, Error, Result};
 use parking_lot::Mutex;
 use proto::backup::backup_client::BackupClient;
 use proto::executor::executor_client::ExecutorClient;
 use proto::influx::influx_client::InfluxClient;
+use proto::status::to_status;
 use proto::v1;
 use proto::v1::session_client::SessionClient;
 use proto::v1::sql_client::SqlClient;
 use proto::v1::subscription_client::SubscriptionClient;
 use proto::v1::writer_client::WriterClient;
+use semver::Version;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
@@ -24,6 +25,9 @@ use crate::endpoint;
 use crate::failure::error_of;
 use crate::renewable::Renewable;
 use crate::settings::ConnectionSettings;
+
+/// The oldest release that has every call and field that the SDK uses.
+const OLDEST_SERVER: Version = Version::new(0, 5, 0);
 
 /// How long a call waits before its node is probed, and how long the result of a probe is reused.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(400);
@@ -45,8 +49,6 @@ pub(crate) struct Node {
     login: tokio::sync::Mutex<()>,
     /// Shared by the nodes of a connection.
     server_version: Arc<Mutex<String>>,
-    /// As of the last login.
-    has_standard_sql: AtomicBool,
     /// A TCP connection of its own, so that probes do not queue behind rows.
     probes: OnceLock<Channel>,
     /// The last probe. Held while probing, so that all waiting calls share one.
@@ -84,7 +86,6 @@ impl Node {
             token: Mutex::new(None),
             login: tokio::sync::Mutex::new(()),
             server_version,
-            has_standard_sql: AtomicBool::new(false),
             probes: OnceLock::new(),
             health: tokio::sync::Mutex::new(None),
         }))
@@ -130,14 +131,28 @@ impl Node {
         let request = v1::LoginRequest { user, password, replicates: settings.replicates };
         let lease = self.channels.lease();
         let login = SessionClient::new(lease.channel()).login(request).await?.into_inner();
+        self.check_release(&login.server_version).map_err(|error| to_status(&error))?;
         let token: MetadataValue<Ascii> = format!("Bearer {}", login.token)
             .parse()
             .map_err(|_| Status::internal("the session token is not a valid header value"))?;
         *self.server_version.lock() = login.server_version;
-        self.has_standard_sql.store(login.has_standard_sql, Ordering::SeqCst);
         *self.token.lock() = Some(token.clone());
         *self.session_password.lock() = renewed;
         Ok(Session { node: Arc::clone(self), lease, token })
+    }
+
+    /// An older server would silently ignore fields that it does not know, such as the SQL mode or snapshot mode.
+    fn check_release(&self, release: &str) -> Result<()> {
+        if Version::parse(release).is_ok_and(|release| release >= OLDEST_SERVER) {
+            return Ok(());
+        }
+        let text = format!(
+            "the server has release {release}, and a client of release {} needs {OLDEST_SERVER} or later: host={}",
+            env!("CARGO_PKG_VERSION"),
+            self.settings.address()
+        );
+        Err(Error::text(Code::NotSupported, text)
+            .hint("upgrade the server, or use the SDK or the `tidemark` command of the server's release"))
     }
 
     fn session_of(self: &Arc<Self>, token: MetadataValue<Ascii>) -> Session {
@@ -155,9 +170,8 @@ impl Node {
         let Err(status) = session.session().logout(session.request(v1::LogoutRequest {})).await else {
             return Ok(());
         };
-        // The session has already ended, or the server is of a release without logout.
-        let is_ended = error_of(&status).code() == Code::AuthFailure;
-        if is_ended || status.code() == tonic::Code::Unimplemented { Ok(()) } else { Err(status) }
+        // The session may have ended already.
+        if error_of(&status).code() == Code::AuthFailure { Ok(()) } else { Err(status) }
     }
 
     /// The result of a recent probe, or of a new one.
@@ -178,9 +192,7 @@ impl Node {
         for _ in 0..PROBE_STEPS {
             match tokio::time::timeout(PROBE_STEP, &mut ping).await {
                 Ok(Ok(answer)) => return Health::Answers(answer.into_inner().node.unwrap_or_default()),
-                Ok(Err(status)) if status.details().is_empty() => return Health::Refuses,
-                // A release without probes asks for a token.
-                Ok(Err(_)) => return Health::Answers(v1::NodeStatus::default()),
+                Ok(Err(_)) => return Health::Refuses,
                 Err(_) => {}
             }
         }
@@ -208,15 +220,6 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn node(&self) -> Arc<Node> {
         Arc::clone(&self.node)
-    }
-
-    /// An older server would ignore the SQL mode, and run the statement in the dialect.
-    pub(crate) fn check_dialect(&self, dialect: SqlDialect) -> Result<()> {
-        if dialect == SqlDialect::Tdengine || self.node.has_standard_sql.load(Ordering::SeqCst) {
-            return Ok(());
-        }
-        Err(Error::not_supported(format!("standard SQL on the server at {}", self.node.settings.address()))
-            .hint("upgrade the server, or use the SQL mode tdengine"))
     }
 
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {

@@ -33,7 +33,7 @@ impl Connection {
     /// Like [`Self::sql`], but in the given SQL mode instead of the connection's.
     ///
     /// # Errors
-    /// As [`Self::sql`], and [`Code::NotSupported`] if the server is too old for the mode. Nothing is sent then.
+    /// As [`Self::sql`].
     pub async fn sql_with_dialect(&self, dialect: SqlDialect, sql: &str) -> Result<QueryResult> {
         if sql.len() > model::limits::STATEMENT_BYTES_MAX {
             return Err(model::limits::statement_too_long());
@@ -57,11 +57,9 @@ impl Connection {
         repeat: Repeat,
     ) -> BoxFuture<'a, Result<Answer>> {
         Box::pin(async move {
-            let dialect = SqlDialect::parse(&request.dialect)?;
             self.call(repeat, |session| {
                 let (request, connection) = (session.request(request.clone()), self.clone());
                 async move {
-                    session.check_dialect(dialect).map_err(|error| proto::status::to_status(&error))?;
                     let stream = session.sql().execute(request).await?.into_inner();
                     Answer::open(stream, session, &connection).await
                 }

@@ -511,7 +511,7 @@ async fn a_split_between_two_runs_loses_nothing() {
         run(&from, &["DELETE FROM d.c0", "ALTER TABLE d.c1 SET TAG g = 9", "DROP TABLE d.c2"]).await;
         let has_expired = async || {
             a.advance(Duration::from_secs(2));
-            from.layout("d").await.unwrap().unwrap().retired.is_empty()
+            from.layout("d").await.unwrap().retired.is_empty()
         };
         wait_for("the parent expires", has_expired).await;
         replicate(&a, &b, &["--topic", "t"]);

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::channel::mpsc;
 use parking_lot::Mutex;
@@ -17,8 +16,6 @@ use crate::node::{Node, Session};
 #[derive(Default)]
 pub(super) struct CommitStreams {
     idle: Mutex<Option<CommitStream>>,
-    /// A server has been too old for streams.
-    is_unsupported: AtomicBool,
 }
 
 struct CommitStream {
@@ -35,19 +32,25 @@ impl CommitStreams {
         session: Session,
         request: &v1::CommitRequest,
     ) -> Result<v1::CommitResponse, Status> {
-        if let Some(mut stream) = self.send(&session, request).await? {
-            match stream.responses.message().await {
-                Ok(Some(response)) => {
-                    *self.idle.lock() = Some(stream);
-                    return Ok(response);
-                }
-                // Only the server's own errors have details.
-                Err(status) if !status.details().is_empty() => return Err(status),
-                // The stream may have ended long ago, which says nothing about the server now. A repeated commit is harmless.
-                Ok(None) | Err(_) => {}
+        let mut stream = self.send(&session, request).await?;
+        let response = stream.responses.message().await;
+        match response {
+            Ok(Some(response)) => {
+                *self.idle.lock() = Some(stream);
+                Ok(response)
+            }
+            // Only the server's own errors have details.
+            Err(status) if !status.details().is_empty() => Err(status),
+            // The stream may have ended long ago, which says nothing about the server now. A repeated commit is harmless.
+            Ok(None) | Err(_) => {
+                drop(stream);
+                session
+                    .subscription()
+                    .commit(session.request(request.clone()))
+                    .await
+                    .map(Response::into_inner)
             }
         }
-        session.subscription().commit(session.request(request.clone())).await.map(Response::into_inner)
     }
 
     /// Closes the open stream.
@@ -55,42 +58,26 @@ impl CommitStreams {
         *self.idle.lock() = None;
     }
 
-    /// Queues the request on a stream of `session`. Returns `None` if the server has no streams.
-    async fn send(
-        &self,
-        session: &Session,
-        request: &v1::CommitRequest,
-    ) -> Result<Option<CommitStream>, Status> {
-        if self.is_unsupported.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
+    /// Queues the request on a stream of `session`.
+    async fn send(&self, session: &Session, request: &v1::CommitRequest) -> Result<CommitStream, Status> {
         let (node, idle) = (session.node(), self.idle.lock().take());
         if let Some(mut stream) = idle
             && Arc::ptr_eq(&stream.node, &node)
             && stream.token == session.token
             && stream.requests.try_send(request.clone()).is_ok()
         {
-            return Ok(Some(stream));
+            return Ok(stream);
         }
         let (mut requests, queued) = mpsc::channel(1);
         // A new channel has room.
         let _ = requests.try_send(request.clone());
-        match session.subscription().commits(session.request(queued)).await {
-            Ok(response) => {
-                let (token, responses) = (session.token.clone(), response.into_inner());
-                Ok(Some(CommitStream { node, token, requests, responses }))
-            }
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                self.is_unsupported.store(true, Ordering::Relaxed);
-                Ok(None)
-            }
-            Err(status) => Err(status),
-        }
+        let responses = session.subscription().commits(session.request(queued)).await?.into_inner();
+        Ok(CommitStream { node, token: session.token.clone(), requests, responses })
     }
 }
 
 impl fmt::Debug for CommitStreams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CommitStreams").field("is_unsupported", &self.is_unsupported).finish_non_exhaustive()
+        f.debug_struct("CommitStreams").finish_non_exhaustive()
     }
 }

@@ -144,7 +144,6 @@ async fn watch_assignment(
                 let applied = shared.state.lock().assign(assignment);
                 match applied {
                     Ok(offline) => offline.iter().for_each(log_offline),
-                    Err(error) if error.code() == Code::NotSupported => return SessionEnd::Fatal(error),
                     Err(error) => return SessionEnd::Transient(error),
                 }
                 shared.changed.notify_waiters();

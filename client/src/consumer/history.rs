@@ -15,8 +15,7 @@ impl Consumer {
     /// [`Message::written_ns`]. It is the time at which the server received a write, not the timestamp of its rows.
     ///
     /// # Errors
-    /// [`Code::TopicNotAssigned`] if the consumer is not subscribed to `topic`, or [`Code::NotSupported`] if the server
-    /// is too old.
+    /// [`Code::TopicNotAssigned`] if the consumer is not subscribed to `topic`.
     pub async fn offsets_for_time(&self, topic: &str, time_ns: i64) -> Result<Vec<TimeOffset>> {
         let keys = self.shared.state.lock().keys(topic)?;
         if keys.is_empty() {
@@ -26,8 +25,7 @@ impl Consumer {
         let mut found = Vec::with_capacity(keys.len());
         for (key, answer) in keys.iter().zip(answers) {
             let since = answer.since.ok_or_else(|| {
-                Error::text(Code::NotSupported, "the server does not support seeking by time")
-                    .hint("upgrade the server")
+                Error::with(Code::InvalidMessage, "the response has no offset for the time")
             })?;
             found.push(TimeOffset {
                 vgroup: key.vgroup,

@@ -21,12 +21,6 @@ impl Consumer {
         self.shared.fetch_offsets(&keys, None).await
     }
 
-    /// Whether the server supports snapshots. Known once the consumer has its assignment.
-    #[must_use]
-    pub fn has_history(&self) -> bool {
-        self.shared.state.lock().has_history
-    }
-
     /// Sets whether vgroups are paused when they are assigned, so that a poll cannot start to read them.
     pub fn pause_new_vgroups(&self, is_paused: bool) {
         self.shared.state.lock().pauses_new = is_paused;

@@ -231,7 +231,6 @@ impl Consumer {
     /// # Errors
     /// - [`Code::TopicNotExist`], [`Code::NoPrivilege`] or [`Code::GroupLimit`] from the server.
     /// - [`Code::ReplayKind`] or [`Code::ReplayVgroups`] if a topic cannot be replayed.
-    /// - [`Code::NotSupported`] if the server is too old for snapshot mode or a replay speed.
     /// - [`Code::ConsumerNotReady`] if no assignment arrives within two minutes.
     /// - [`Code::InvalidParameters`] for a name longer than 192 bytes.
     /// - [`Code::ConsumerClosed`] after `close`.
@@ -270,12 +269,7 @@ impl Consumer {
                 Some(error) => Some(Err(error)),
                 None => state.is_assigned().then_some(Ok(())),
             });
-            let assigned = assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)));
-            if assigned.as_ref().is_err_and(|error| error.code() == Code::NotSupported) {
-                // If this fails, the group removes the consumer after its session timeout.
-                let _ = self.request_topics(Vec::new()).await;
-            }
-            assigned
+            assigned.await.unwrap_or_else(|| Err(Error::of(Code::ConsumerNotReady)))
         })
     }
 

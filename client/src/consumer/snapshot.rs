@@ -55,22 +55,6 @@ impl State {
         self.settings.snapshot && (offsets.in_snapshot || is_new)
     }
 
-    /// Fails if the server would silently ignore snapshot mode or the replay speed.
-    pub(super) fn check_server(&self, assignment: &v1::Assignment) -> Result<()> {
-        let feature = if self.settings.snapshot && self.settings.reset == AutoOffsetReset::Earliest {
-            "snapshot mode"
-        } else if self.settings.replay_speed.is_some() {
-            "a replay speed"
-        } else {
-            return Ok(());
-        };
-        if assignment.has_history || !assignment.ready {
-            return Ok(());
-        }
-        Err(Error::text(Code::NotSupported, format!("the server does not support {feature}"))
-            .hint("upgrade the server"))
-    }
-
     /// Moves the position back to before `message`, which must be the latest one of its vgroup.
     pub(super) fn hand_back(&mut self, message: &Message) -> Result<()> {
         let Some(span) = &message.snapshot else {

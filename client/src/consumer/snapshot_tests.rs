@@ -141,12 +141,3 @@ fn a_relay_commits_only_whole_snapshot_messages() {
     assert!(rig.poll().is_none());
     assert_eq!(commit_all(&mut rig), [b""]);
 }
-
-#[test]
-fn a_server_that_would_ignore_the_mode_is_refused() {
-    let old = v1::Assignment { ready: true, ..Default::default() };
-    assert_eq!(reading().state.assign(old.clone()).unwrap_err().code(), Code::NotSupported);
-    let mut fast = Rig::reading(Settings { replay_speed: Some(2.0), ..settings() }, &[VGROUP]);
-    assert_eq!(fast.state.assign(old.clone()).unwrap_err().code(), Code::NotSupported);
-    Rig::reading(settings(), &[VGROUP]).state.assign(old).unwrap();
-}

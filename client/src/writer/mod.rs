@@ -252,19 +252,7 @@ impl Writer {
         Box::pin(async move {
             let logged = self.shared.connection.call(Repeat::IfNotExecuted, |session| {
                 let request = session.request(message.clone());
-                async move {
-                    match session.writer().log_replaced(request).await {
-                        Err(status)
-                            if status.code() == tonic::Code::Unimplemented && status.details().is_empty() =>
-                        {
-                            Err(proto::status::to_status(&Error::text(
-                                Code::NotSupported,
-                                "the server is older than 0.5.0",
-                            )))
-                        }
-                        answer => answer.map(drop),
-                    }
-                }
+                async move { session.writer().log_replaced(request).await.map(drop) }
             });
             logged.await
         })

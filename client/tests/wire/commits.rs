@@ -1,4 +1,4 @@
-//! Commits over a stream, and as single calls where there is none.
+//! Commits over a stream that stays open.
 
 use std::sync::Arc;
 
@@ -49,15 +49,4 @@ async fn the_response_to_a_cancelled_commit_reaches_no_other() {
     let message = consumer.poll(PATIENCE).await.unwrap().unwrap();
     consumer.commit_sync(&message).await.unwrap();
     assert_eq!(streams_and_calls(&disk), (2, 0));
-}
-
-#[tokio::test]
-async fn an_older_server_is_asked_for_a_stream_once() {
-    let disk = Arc::new(Mutex::new(Disk { versions: 9, lacks_commit_streams: true, ..Disk::default() }));
-    let run = Run::start(&disk, ANY, "one").await;
-    let consumer = consumer(&run).await;
-    for _ in 0..3 {
-        commit_next(&consumer, &disk).await;
-    }
-    assert_eq!(streams_and_calls(&disk), (1, 3));
 }

@@ -69,7 +69,7 @@ impl Sql for Fake {
         &self,
         _: Request<v1::DescribeLayoutRequest>,
     ) -> Result<Response<v1::DescribeLayoutResponse>, Status> {
-        Err(Status::unimplemented("as in release 0.1"))
+        Err(Status::unimplemented("not faked"))
     }
 }
 
@@ -338,15 +338,11 @@ async fn a_consumer_keeps_its_id_and_position_at_other_nodes() {
 }
 
 #[tokio::test]
-async fn a_release_without_splits_has_no_layout() {
-    assert_eq!(Nodes::start().await.connect(1).await.layout("d").await.unwrap(), None);
-}
-
-#[tokio::test]
-async fn a_release_without_standard_sql_is_not_sent_a_standard_statement() {
-    let nodes = Nodes::start().await;
-    let connection = nodes.connect(1).await;
-    connection.set_dialect(client::SqlDialect::Standard);
+async fn an_old_node_is_refused_after_a_failover_too() {
+    let mut nodes = Nodes::start().await;
+    let connection = nodes.connect(2).await;
+    nodes.disk.lock().release = Some("0.4.0");
+    nodes.kill(1).await;
     assert_eq!(values(&connection, "SELECT 1").await.unwrap_err().code(), Code::NotSupported);
     assert!(nodes.disk.lock().statements.is_empty());
 }

@@ -43,9 +43,9 @@ struct Disk {
     /// Version n holds the value n.
     versions: u64,
     committed: Option<u64>,
-    /// Like a server from before streams of commits.
-    lacks_commit_streams: bool,
-    /// Calls of `Commits`, whether they were served or not.
+    /// What a login answers instead of this release.
+    release: Option<&'static str>,
+    /// Calls of `Commits`.
     commit_streams: usize,
     /// Calls of `Commit`.
     commit_calls: usize,
@@ -104,14 +104,19 @@ impl Session for Fake {
         let request = request.into_inner();
         match (request.user.as_str(), request.password.as_str()) {
             ("root", "taosdata") | ("", API_TOKEN) => {
-                Ok(Response::new(v1::LoginResponse { token: self.token.clone(), ..Default::default() }))
+                let server_version = self.disk.lock().release.unwrap_or(env!("CARGO_PKG_VERSION")).to_owned();
+                Ok(Response::new(v1::LoginResponse {
+                    token: self.token.clone(),
+                    server_version,
+                    has_standard_sql: true,
+                }))
             }
             _ => Err(refusal(Code::AuthFailure)),
         }
     }
 
     async fn logout(&self, _: Request<v1::LogoutRequest>) -> Result<Response<v1::LogoutResponse>, Status> {
-        Err(Status::unimplemented("as in release 0.1"))
+        Err(Status::unimplemented("not faked"))
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
@@ -175,7 +180,7 @@ impl Subscription for Fake {
             consumer_epoch: 1,
             ready: true,
             topics: vec![topic],
-            has_history: false,
+            has_history: true,
             origin_ns: 0,
         };
         // The assignment, then the end of the membership.
@@ -252,9 +257,6 @@ impl Subscription for Fake {
     ) -> Result<Response<Self::CommitsStream>, Status> {
         self.check(&r)?;
         self.disk.lock().commit_streams += 1;
-        if self.disk.lock().lacks_commit_streams {
-            return Err(Status::unimplemented("as in release 0.1"));
-        }
         let fake = self.clone();
         Ok(Response::new(r.into_inner().map(move |request| Ok(fake.store(&request?))).boxed()))
     }
@@ -495,6 +497,35 @@ async fn a_wrong_password_is_told_and_not_repeated() {
     wrong.password = "x".into();
     assert_eq!(Connection::open(wrong).await.unwrap_err().code(), Code::AuthFailure);
     assert_eq!(disk.lock().logins, 1);
+}
+
+#[tokio::test]
+async fn servers_of_0_5_0_and_later_are_accepted() {
+    let disk = Arc::<Mutex<Disk>>::default();
+    let run = Run::start(&disk, ANY, "one").await;
+    for release in ["0.5.0", "0.5.1", "0.6.0", "0.7.0-rc.1", "0.10.0", "1.0.0"] {
+        disk.lock().release = Some(release);
+        let connection = Connection::open(options(&run)).await.unwrap();
+        connection.ping().await.unwrap();
+        assert_eq!(connection.server_version(), release);
+    }
+}
+
+#[tokio::test]
+async fn an_older_server_is_refused_at_its_first_login() {
+    let disk = Arc::<Mutex<Disk>>::default();
+    let run = Run::start(&disk, ANY, "one").await;
+    let releases = ["0.1.0", "0.4.0", "0.4.10", "unknown"];
+    for release in releases {
+        disk.lock().release = Some(release);
+        let error = Connection::open(options(&run)).await.unwrap_err();
+        assert_eq!(error.code(), Code::NotSupported, "{error}");
+        for part in [release, env!("CARGO_PKG_VERSION"), "needs 0.5.0 or later", &run.address.to_string()] {
+            assert!(error.message().contains(part), "{error}");
+        }
+        assert!(error.help().contains("upgrade the server"), "{error}");
+    }
+    assert_eq!(disk.lock().logins, releases.len());
 }
 
 #[tokio::test]

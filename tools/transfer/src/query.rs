@@ -51,12 +51,8 @@ pub(crate) async fn tables(
 
 /// Puts the session in the server's zone, and returns its name.
 pub(crate) async fn use_server_zone(connection: &Connection) -> Result<String> {
-    match connection.sql("SET TIMEZONE DEFAULT").await {
-        Ok(_) => Ok(connection.zone()),
-        // A release without the statement is always in UTC.
-        Err(error) if error.code() == Code::Syntax => Ok("UTC".to_owned()),
-        Err(error) => Err(error),
-    }
+    connection.sql("SET TIMEZONE DEFAULT").await?;
+    Ok(connection.zone())
 }
 
 /// The name of the default policy in a CREATE DATABASE statement.
@@ -68,16 +64,19 @@ pub(crate) fn default_policy(definition: &str) -> Result<String> {
 }
 
 /// A note if the database has retention policies, which SQL cannot create. `done` is what they are not.
-pub(crate) async fn policies_note(connection: &Connection, database: &str, done: &str) -> Option<String> {
+pub(crate) async fn policies_note(
+    connection: &Connection,
+    database: &str,
+    done: &str,
+) -> Result<Option<String>> {
     let name = quote_text(database);
     let sql = format!("SELECT retention_policies FROM information_schema.ins_databases WHERE name = {name}");
-    // An older server has neither the column nor the policies.
-    let rows = values(connection, &sql).await.ok()?;
-    let [Value::Text(policies)] = rows.first()?.as_slice() else { return None };
-    Some(format!(
+    let rows = values(connection, &sql).await?;
+    let Some([Value::Text(policies)]) = rows.first().map(Vec::as_slice) else { return Ok(None) };
+    Ok(Some(format!(
         "the retention policies of {database} are not {done}, only their points: {policies}; create them in the target \
          with CREATE RETENTION POLICY in InfluxQL, or all points stay for its KEEP"
-    ))
+    )))
 }
 
 /// `None` if the database is missing, or the user cannot see it.

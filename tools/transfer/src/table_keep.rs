@@ -27,7 +27,6 @@ pub(crate) struct ExportedKeeps {
 }
 
 impl OwnKeeps {
-    /// Empty for a release whose tables have no `KEEP`.
     pub(crate) async fn fetch(connection: &Connection, database: &str) -> Result<Self> {
         let list = |columns: &str, catalog: &str| {
             format!(
@@ -37,10 +36,7 @@ impl OwnKeeps {
         };
         let mut keeps = Self::default();
         // Super tables first: a child that is to outlive its super table's KEEP gets its own before that one is set.
-        let stables = match connection.sql(&list("stable_name, `keep`", "ins_stables")).await {
-            Err(error) if error.code() == Code::InvalidColumn => return Ok(keeps),
-            result => result?.rows().await?,
-        };
+        let stables = connection.sql(&list("stable_name, `keep`", "ins_stables")).await?.rows().await?;
         for row in &stables {
             keeps.stables.insert(row.get(0)?, row.get(1)?);
         }

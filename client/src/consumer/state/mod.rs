@@ -120,8 +120,6 @@ pub(crate) struct State {
     pub(super) positions_at_removal: BTreeMap<(String, u32), i64>,
     /// The host of the remote client, if the consumer relays its messages to one.
     pub(super) relay_host: Option<String>,
-    /// Whether the server supports snapshot mode, as of the latest assignment.
-    pub(super) has_history: bool,
     /// When the server was created or restored, as of the latest assignment that told it; 0 before that.
     origin_ns: i64,
     /// Newly assigned vgroups start paused.
@@ -159,7 +157,6 @@ impl State {
             without_table: BTreeSet::new(),
             positions_at_removal: BTreeMap::new(),
             relay_host: None,
-            has_history: false,
             origin_ns: 0,
             pauses_new: false,
         }

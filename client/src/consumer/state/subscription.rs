@@ -131,12 +131,10 @@ impl State {
     /// with a new epoch had another owner meanwhile, and starts at the committed offset. Returns the vgroups that have
     /// gone offline.
     pub(crate) fn assign(&mut self, assignment: v1::Assignment) -> Result<Vec<OfflineVgroup>> {
-        self.check_server(&assignment)?;
         self.left = assignment.ready && assignment.topics.is_empty();
         if !assignment.ready || self.requested.is_empty() {
             return Ok(Vec::new());
         }
-        self.has_history = assignment.has_history;
         self.note_origin(assignment.origin_ns);
         let mut unavailable = UnavailableVgroups::default();
         let mut topics = BTreeMap::new();

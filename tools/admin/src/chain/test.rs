@@ -83,8 +83,7 @@ async fn stored_chains(connection: &Connection) -> Result<Vec<Arc<Chain>>> {
         result => result?.rows().await?,
     };
     let chain = |row: client::Row<'_>| {
-        // An older server has no such column.
-        let level = row.by_name::<i32>("level").ok();
+        let level = row.by_name::<i32>("level")?;
         Ok(Arc::new(Chain {
             id: row.by_name::<String>("id")?.parse()?,
             name: row.by_name("name")?,

@@ -87,11 +87,8 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
     let zone_name = args.zone.clone().or_else(|| script.is_none().then(machine_zone)).unwrap_or_default();
     let connection = args.connect.connect(&args.database, &zone_name).await?;
     if zone_name.is_empty() {
-        // The answer names the server's zone. A release without the statement is always in UTC.
-        match connection.sql("SET TIMEZONE DEFAULT").await {
-            Err(error) if error.code() != model::Code::Syntax => return Err(error),
-            _ => {}
-        }
+        // The answer names the server's zone.
+        connection.sql("SET TIMEZONE DEFAULT").await?;
     }
     let zone = Zone::parse(&connection.zone()).unwrap_or_default();
     if !args.database.is_empty() {

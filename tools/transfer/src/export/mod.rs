@@ -73,7 +73,7 @@ async fn export_database(connection: &Connection, database: &str, args: &ExportA
         index.tables.push(IndexEntry { table, file });
     }
     Destination::create(&args.to.join(INDEX_FILE), args.overwrite)?.write_json(&index)?;
-    policies_note(connection, database, "exported").await.iter().for_each(|text| note(text));
+    policies_note(connection, database, "exported").await?.iter().for_each(|text| note(text));
     note(&format!("rows={rows} files={}", index.tables.len()));
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Connection;
 use model::cold::ColdCollect as _;
-use model::{Result, quote_text, vgroup_slot};
+use model::{Result, vgroup_slot};
 
 /// The live vgroups of a database, and the retired ones that they were split from.
 #[derive(Debug, Default)]
@@ -33,25 +33,13 @@ impl Tables<'_> {
 
 impl Layout {
     pub(super) async fn fetch(connection: &Connection, database: &str) -> Result<Self> {
-        let Some(layout) = connection.layout(database).await? else {
-            return Self::fetch_without_splits(connection, database).await;
-        };
+        let layout = connection.layout(database).await?;
         let links = layout
             .retired
             .iter()
             .flat_map(|parent| parent.children.iter().map(|child| (*child, parent.vgroup)));
         let parents = links.filter(|(child, parent)| child > parent).cold_collect();
         Ok(Self { slots: layout.slots, parents, was_split: layout.was_split })
-    }
-
-    /// For a source that predates splits and has no layout call.
-    async fn fetch_without_splits(connection: &Connection, database: &str) -> Result<Self> {
-        let sql = format!(
-            "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = {} ORDER BY vgroup_id",
-            quote_text(database)
-        );
-        let rows = connection.sql(&sql).await?.rows().await?;
-        Ok(Self { slots: rows.iter().map(|row| row.get(0)).collect::<Result<_>>()?, ..Self::default() })
     }
 
     /// Whether the database was ever split, even if no retired vgroup is left.

@@ -168,9 +168,9 @@ async fn is_same_server(
     if args.from.split(',').any(|from| args.to.split(',').any(|to| from.trim() == to.trim())) {
         return Ok(true);
     }
-    let source = from.layout(database).await?.map(|layout| layout.cluster).filter(|cluster| *cluster != 0);
+    let source = from.layout(database).await?.cluster;
     match to.layout(database).await {
-        Ok(target) => Ok(target.is_some_and(|target| Some(target.cluster) == source)),
+        Ok(target) => Ok(source != 0 && target.cluster == source),
         Err(error) if error.may_retry() => Err(error),
         // The target does not have the database yet.
         Err(_) => Ok(false),
@@ -259,12 +259,6 @@ async fn create_database(to: &Connection, into: &str, options: &str) -> Result<(
     Ok(())
 }
 
-/// `None` if `options` do not have it. SHOW CREATE DATABASE prints no quoted text behind it.
-fn without_default_policy(options: &str) -> Option<String> {
-    let (before, rest) = options.split_once(" DEFAULT_POLICY '")?;
-    Some(format!("{before}{}", rest.rsplit_once('\'')?.1))
-}
-
 /// Rows of the default policy do not carry its name, so InfluxQL finds them under the target's.
 fn default_policy_note(wanted: &str, found: &str, into: &str) -> Option<String> {
     let [wanted, found] = [wanted, found].map(|text| quoted_default_policy(text).unwrap_or("'autogen'"));
@@ -283,17 +277,11 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
     let wanted = show_create_database(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    match (create_database(to, into, options).await, without_default_policy(options)) {
-        (Err(error), Some(older)) if matches!(error.code(), Code::Syntax | Code::UpgradeNotFinalized) => {
-            create_database(to, into, &older).await?;
-            note(&format!("the target does not have the option DEFAULT_POLICY yet, so {into} lacks it"));
-        }
-        (created, _) => created?,
-    }
+    create_database(to, into, options).await?;
     let found = show_create_database(to, into).await?;
     default_policy_note(&wanted, &found, into).iter().for_each(|text| note(text));
-    if let Some(text) = policies_note(from, database, "replicated").await
-        && policies_note(to, into, "replicated").await.is_none()
+    if let Some(text) = policies_note(from, database, "replicated").await?
+        && policies_note(to, into, "replicated").await?.is_none()
     {
         note(&text);
     }
@@ -331,12 +319,5 @@ mod tests {
         assert_eq!(default_policy_note(plain, plain, "d"), None);
         assert!(default_policy_note(named, plain, "d").unwrap().ends_with("DEFAULT_POLICY 'it''s'"));
         assert!(default_policy_note(plain, named, "d").unwrap().ends_with("DEFAULT_POLICY 'autogen'"));
-    }
-
-    #[test]
-    fn only_the_default_policy_is_removed_for_an_older_target() {
-        let options = " PRECISION 'ms' DEFAULT_POLICY 'it''s */' /*! WAL_UNREAD_PERIOD 60 */";
-        assert_eq!(without_default_policy(options).unwrap(), " PRECISION 'ms' /*! WAL_UNREAD_PERIOD 60 */");
-        assert_eq!(without_default_policy(" PRECISION 'ms'"), None);
     }
 }

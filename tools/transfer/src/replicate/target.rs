@@ -334,15 +334,7 @@ impl TargetDatabase {
             clauses.push(statement::set_tags(&database, update, self.writer(&owner).await?.target())?);
         }
         for batch in statement::batches(&clauses) {
-            match self.run(&format!("ALTER TABLE {}", batch.join(" "))).await {
-                // An older target takes one table in each statement.
-                Err(error) if matches!(error.code(), Code::Syntax | Code::UpgradeNotFinalized) => {
-                    for clause in batch {
-                        self.run(&format!("ALTER TABLE {clause}")).await?;
-                    }
-                }
-                done => done?,
-            }
+            self.run(&format!("ALTER TABLE {}", batch.join(" "))).await?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use proto::influx::DefineRequest;
 
 use super::catalog::{Catalog, quote};
 use crate::import::report::Progress;
-use crate::query::{stored_default_policy, values};
+use crate::query::values;
 
 /// The longest for nanoseconds. It is the upper limit of the policies' durations.
 const NEW_KEEP_DAYS: u32 = 106_580;
@@ -65,13 +65,8 @@ async fn name_default_policy(
     progress: &Progress,
 ) -> Result<String> {
     let request = DefineRequest { database: database.to_owned(), ..DefineRequest::default() };
-    let (current, untagged) = if let Some(described) = connection.define_influx(request).await? {
-        (described.default_policy, described.untagged_policy)
-    } else {
-        let name = stored_default_policy(connection, database).await?;
-        let name = name.ok_or_else(|| Error::with(Code::DatabaseNotExist, database))?;
-        (name.clone(), name)
-    };
+    let described = connection.define_influx(request).await?;
+    let (current, untagged) = (described.default_policy, described.untagged_policy);
     if current == wanted {
         return Ok(untagged);
     }

@@ -14,7 +14,6 @@ use super::select::{Reader, Span};
 const MINUTE_NS: u64 = 60_000_000_000;
 /// A point that expires this soon may not last until the counts are compared.
 const EXPIRY_MARGIN_NS: u64 = 60 * MINUTE_NS;
-const OLD_SERVER: &str = "this release of the server cannot store it; upgrade it, and run the command again";
 
 pub(super) struct Definitions {
     /// Without a definition.
@@ -59,14 +58,10 @@ impl Definitions {
             has_old_points: has_old_points(job, catalog, policy).await?,
             may_lengthen: !job.skips_errors,
         };
-        if let Some(defined) = self.define(job, Definition::Policy(definition)).await? {
-            defined.notes.iter().for_each(|note| job.progress.note(note));
-            self.alterations.extend(Some(defined.statement).filter(|text| !text.is_empty()));
-            job.keep_minutes.insert(stored.clone(), defined.keep_minutes);
-        } else if !policy.is_default || policy.duration_ns != 0 {
-            job.progress
-                .note(&format!("left behind: the retention policy {name}, but not its points: {OLD_SERVER}"));
-        }
+        let defined = self.define(job, Definition::Policy(definition)).await?;
+        defined.notes.iter().for_each(|note| job.progress.note(note));
+        self.alterations.extend(Some(defined.statement).filter(|text| !text.is_empty()));
+        job.keep_minutes.insert(stored.clone(), defined.keep_minutes);
         Ok(())
     }
 
@@ -75,12 +70,11 @@ impl Definitions {
         let mut fills = Vec::new();
         for query in &self.extras.queries {
             let cause = match self.define(job, Definition::ContinuousQuery(query.text.clone())).await {
-                Ok(Some(defined)) => {
+                Ok(defined) => {
                     notes.extend(defined.notes);
                     fills.extend(Some(defined.statement).filter(|text| !text.is_empty()));
                     continue;
                 }
-                Ok(None) => OLD_SERVER.to_owned(),
                 Err(error) if error.may_retry() => return Err(error),
                 Err(error) if error.code() == Code::DatabaseNotExist => {
                     format!("{}; import that database, and run this command again", error.message())
@@ -105,7 +99,7 @@ impl Definitions {
         Ok(())
     }
 
-    async fn define(&self, job: &Job<'_>, definition: Definition) -> Result<Option<DefineResponse>> {
+    async fn define(&self, job: &Job<'_>, definition: Definition) -> Result<DefineResponse> {
         job.connection
             .define_influx(DefineRequest { definition: Some(definition), ..self.request.clone() })
             .await

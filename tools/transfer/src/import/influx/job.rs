@@ -22,7 +22,7 @@ pub(super) struct Job<'a> {
     pub progress: &'a Progress,
     /// The target's policy whose tables have no `_rp`.
     pub untagged_policy: &'a str,
-    /// How long the target keeps the points of each policy, by its stored name. Empty for a release without durations.
+    /// How long the target keeps the points of each policy, by its stored name.
     pub keep_minutes: BTreeMap<String, u64>,
 }
 

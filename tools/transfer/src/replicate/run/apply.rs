@@ -7,7 +7,7 @@ use model::{Code, Error, Result};
 use tokio::time::Instant;
 use tool_common::note;
 
-use super::{FIRST_OFFSET, Replication, barrier_event};
+use super::{Replication, barrier_event};
 use crate::replicate::barrier::StableChange;
 use crate::replicate::event::{self, Event};
 
@@ -66,11 +66,6 @@ impl Replication {
         if self.source.accept_loss {
             note(&format!("{text}; the target will not have them"));
             return Ok(());
-        }
-        if lost.from == FIRST_OFFSET && !self.consumer.has_history() {
-            return Err(Error::text(Code::OffsetOutOfRange, text).hint(
-                "upgrade the source so that its stored rows can be copied, or pass --accept-loss to continue without them",
-            ));
         }
         Err(Error::text(Code::OffsetOutOfRange, text).hint(
             "pass --accept-loss to continue without them; raise WAL_UNREAD_PERIOD to keep records \

@@ -64,8 +64,8 @@ pub(super) struct Replication {
     commit_at_end: BTreeSet<u32>,
     /// Where the first message of each vgroup began. A vgroup without a committed offset resumes there.
     first_read: BTreeMap<u32, i64>,
-    /// Vgroups in which the group had a start but no committed offset before it subscribed. That is how a source of
-    /// release 0.4.0 shows the start that the children of a split inherit.
+    /// Vgroups in which the group had a start but no committed offset before it subscribed. The children of a split
+    /// inherit such a start.
     inherited: BTreeSet<u32>,
     /// Whether the source was checked for a restore. The consumer reports a later one.
     has_checked_restore: bool,
@@ -289,8 +289,7 @@ impl Replication {
     /// run, [`Self::recover`] cannot see that, and the others would wait for them forever. So would they if a super table
     /// was both created and dropped between the starts of two snapshots.
     async fn check_barrier(&mut self) -> Result<()> {
-        let is_stuck = (self.layout.was_split() || self.consumer.has_history())
-            && self.barrier.is_waiting()
+        let is_stuck = self.barrier.is_waiting()
             && !self.consumer.is_reading()
             && self.consumer.membership().lost.is_none()
             && self.consumer.offline().is_empty();

@@ -143,7 +143,7 @@ impl Replication {
 
     /// Whether the group is new and has to begin snapshots.
     async fn needs_snapshots(&self, offsets: &Offsets) -> Result<bool> {
-        if cut::has_progress(offsets) || !self.consumer.has_history() {
+        if cut::has_progress(offsets) {
             return Ok(false);
         }
         if offsets.values().any(|at| at.in_snapshot) {
