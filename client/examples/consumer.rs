@@ -50,7 +50,7 @@ pub async fn run(settings: ConnectionSettings) -> Result<()> {
     // Poll, work, commit: what was not committed is delivered again after a crash.
     let mut seen = Vec::new();
     while seen.len() < 2 {
-        let Some(message) = consumer.poll(Duration::from_secs(60)).await? else { break };
+        let Some(message) = consumer.poll(Duration::from_mins(1)).await? else { break };
         for row in message.rows() {
             seen.push((row.by_name::<String>("tbname")?, row.by_name::<i32>("volts")?));
         }

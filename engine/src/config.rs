@@ -64,9 +64,9 @@ impl Default for IntegrationLimits {
         Self {
             count_max: 0,
             check_timeout: Duration::from_secs(20),
-            cleanup_period: Duration::from_secs(3 * 3_600),
-            cleanup_ttl: Some(Duration::from_secs(7 * 86_400)),
-            dead_letters_ttl: Duration::from_secs(7 * 86_400),
+            cleanup_period: Duration::from_hours(3),
+            cleanup_ttl: Some(Duration::from_hours(7 * 24)),
+            dead_letters_ttl: Duration::from_hours(7 * 24),
             dead_letters_bytes_max: 1 << 30,
         }
     }

@@ -17,7 +17,7 @@ use super::peer_ca::{Issuers, PeerCa};
 use super::secret::{Environment, SecretSources};
 use super::tls::{Acceptors, Tls, TlsFiles};
 
-const WARNING_INTERVAL: Duration = Duration::from_secs(86_400);
+const WARNING_INTERVAL: Duration = Duration::from_hours(24);
 
 /// The public fields change in place, so whoever holds a part of them follows each reload.
 pub(super) struct Credentials {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::cluster::http::post;
 use crate::support::{Cluster, Server, wait_for};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 /// Adds 1 to the point of each second, which therefore counts the runs that have computed it.
 const COUNTER: &str = "CREATE CONTINUOUS QUERY counter ON d BEGIN SELECT max(v) + 1 AS v INTO runs FROM runs GROUP BY time(1s) END";
 

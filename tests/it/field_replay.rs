@@ -15,7 +15,7 @@ use crate::support::{
     tidemark,
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 /// 2024-03-09T06:30:00Z
 const HALF_PAST_SIX_MS: i64 = 1_709_965_800_000;
 

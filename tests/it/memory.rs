@@ -139,7 +139,7 @@ async fn a_result_that_is_not_read_for_long_ends_and_gives_its_memory_back() {
     // The timeout starts when the server has to wait, and a stalled server looks the same.
     wait_for("the query ends", || async {
         stands_still(&server).await;
-        server.advance(Duration::from_secs(600));
+        server.advance(Duration::from_mins(10));
         query(&connection, "SHOW QUERIES").await.is_empty()
     })
     .await;

@@ -11,7 +11,7 @@ use crate::support::{
     Sentinel, Server, connect, consumer, next_message, number, query, read_to_the_end, tidemark, wait_for,
 };
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Writes the rows 0 to 3, ten minutes apart, and returns their write times.
 async fn start(options: &str) -> (Server, Connection, Vec<i64>) {

@@ -366,7 +366,7 @@ fn who_stood_still_joins_again_and_goes_on_behind_what_it_printed() {
             server.advance(std::time::Duration::from_secs(2));
         }
         // Also a group without offsets waits for a member that has timed out.
-        server.advance(std::time::Duration::from_secs(120));
+        server.advance(std::time::Duration::from_mins(2));
         assert!(has_group(&server, group));
         if commits == "never" {
             // Stands in for its removal an hour later.

@@ -28,7 +28,7 @@ const MOCK_PARTITIONS: i32 = 64;
 const GROUPS_PER_TOPIC: usize = 100;
 const WARM_UP_WRITES: usize = 200;
 const TIMED_WRITES: usize = 3_000;
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 fn main() -> Result<()> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();

@@ -67,7 +67,7 @@ pub type Messages<'a> = BoxStream<'a, Result<Message>>;
 const STREAM_POLL: Duration = Duration::from_secs(1);
 const TOPIC_BYTES_MAX: usize = 192;
 /// TMQ's budget: 240 attempts, half a second apart.
-const SUBSCRIBE_BUDGET: Duration = Duration::from_secs(120);
+const SUBSCRIBE_BUDGET: Duration = Duration::from_mins(2);
 const SUBSCRIBE_RETRY: RetryPolicy = RetryPolicy {
     attempts: 240,
     pause_first: Duration::from_millis(20),

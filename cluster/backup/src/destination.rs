@@ -12,7 +12,7 @@ use crate::store::bucket::Bucket;
 use crate::store::directory::Directory;
 
 /// How long a request may make no progress. It is below the time for which a lock lasts without being renewed.
-const TIMEOUT: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// The store for a path, a `file://` URL or an `s3://` URL.
 pub(crate) fn open(destination: &Path, options: &S3Options) -> Result<Arc<dyn Store>> {

@@ -306,7 +306,7 @@ mod tests {
                 Membership::new_with_defaults(vec![BTreeSet::from_iter(voters.iter().copied())], []);
             let mut liveness = Liveness::default();
             liveness.set_leading(Some(1));
-            liveness.disk.own.update(TICK, Duration::from_secs(60));
+            liveness.disk.own.update(TICK, Duration::from_mins(1));
             liveness.disk.better.extend(better);
             for _ in 0..2 * COMMIT_TICKS {
                 liveness.tick(Version(1), Version(2));

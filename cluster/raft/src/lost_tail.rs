@@ -17,7 +17,7 @@ use crate::wire::{self, GroupRequest, Request, Voted};
 const ASK_PAUSE: Duration = Duration::from_millis(300);
 /// Longer than an election, and than nodes that start together need to connect.
 const FIRST_WARNING: Duration = Duration::from_secs(10);
-const WARNING_PERIOD: Duration = Duration::from_secs(60);
+const WARNING_PERIOD: Duration = Duration::from_mins(1);
 
 /// Runs until the replica has no lost tail.
 pub(crate) async fn resolve(shared: Arc<Shared>, network: Arc<Network>) {

@@ -25,7 +25,7 @@ use crate::types::{LogId, Snapshot, Vote, dnode, next_of};
 use crate::wire::{self, Appended, GroupRequest, Request, Voted, WireVote};
 
 /// How long a failed request waits for the follower to come back before openraft retries it.
-const READY_WAIT_MAX: Duration = Duration::from_secs(60);
+const READY_WAIT_MAX: Duration = Duration::from_mins(1);
 /// The pause before openraft retries a request.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often the leader asks a follower whether it has installed a snapshot.

@@ -19,7 +19,7 @@ use crate::transport::Connector;
 
 const PARALLEL_DELETES: usize = 16;
 /// It outlasts the retries.
-const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
+const SIGNATURE_LIFETIME: Duration = Duration::from_mins(15);
 
 /// An object store, with its own ways to write and to delete.
 #[async_trait]

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::settings::client_over;
 
-const TIMEOUT: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_mins(4);
 
 pub(crate) fn options(variables: &[(&str, &str)]) -> S3Options {
     let base = [

@@ -170,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    const FOREVER: Duration = Duration::from_secs(86_400);
+    const FOREVER: Duration = Duration::from_hours(24);
 
     /// Every user has the password `right`.
     struct Fixture {

@@ -197,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    const IDLE: Duration = Duration::from_secs(600);
+    const IDLE: Duration = Duration::from_mins(10);
 
     fn queue() -> (ResultSender<&'static str>, ResultReceiver<&'static str>, Arc<SystemClock>) {
         let clock = Arc::new(SystemClock::held());
@@ -222,9 +222,9 @@ mod tests {
         let error = {
             let mut send = std::pin::pin!(sender.send("rows"));
             assert!(send.as_mut().now_or_never().is_none());
-            pass(&clock, IDLE - Duration::from_secs(60));
+            pass(&clock, IDLE - Duration::from_mins(1));
             assert!(send.as_mut().now_or_never().is_none(), "not yet");
-            pass(&clock, Duration::from_secs(60));
+            pass(&clock, Duration::from_mins(1));
             send.await.unwrap_err()
         };
         assert_eq!(error.code(), Code::Terminated);
@@ -252,7 +252,7 @@ mod tests {
         let mut taken = std::pin::pin!(sender.drained());
         for _ in 0..MESSAGES_AHEAD {
             assert!(taken.as_mut().now_or_never().is_none());
-            pass(&clock, IDLE - Duration::from_secs(60));
+            pass(&clock, IDLE - Duration::from_mins(1));
             assert!(taken.as_mut().now_or_never().is_none());
             stream.next().await.unwrap().unwrap();
         }

@@ -9,7 +9,7 @@ use model::Code;
 use super::{Fixture, PASSWORD, for_60_tables, log_in};
 use crate::Session;
 
-const HANG_DEADLINE: Duration = Duration::from_secs(120);
+const HANG_DEADLINE: Duration = Duration::from_mins(2);
 
 pub(super) fn consumer(db: &Fixture, session: &Session) -> Consumer {
     let mut config = ConsumerSettings::default();

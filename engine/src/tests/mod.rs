@@ -96,8 +96,8 @@ impl Fixture {
             memory_bytes: 256 << 20,
             queries: EngineSettings { parallelism: 1, memory_bytes: 64 << 20 },
             query_spill_bytes: 1 << 30,
-            result_idle_timeout: Duration::from_secs(600),
-            session_idle_timeout: Duration::from_secs(3_600),
+            result_idle_timeout: Duration::from_mins(10),
+            session_idle_timeout: Duration::from_hours(1),
             blocking_threads: 4,
             integrations: IntegrationLimits::default(),
         };

@@ -30,7 +30,7 @@ const GROUP: &str = "g";
 const PROGRAM: &str = "p";
 /// More than the records of a history, and less than the shortest jump.
 const LAG_MAX: u64 = 5_000;
-const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const HANG_DEADLINE: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug)]

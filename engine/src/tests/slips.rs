@@ -96,7 +96,7 @@ async fn a_preview_has_the_range_and_counts_the_rows_for_a_reader() {
         [(&f.root, Tdengine, Some(2)), (&f.root, Standard, Some(2)), (&writer, Tdengine, None)]
     {
         let cx = f.engine.context(Some("d".into()), Zone::UTC).with_dialect(dialect);
-        let deadline = Instant::now() + Duration::from_secs(600);
+        let deadline = Instant::now() + Duration::from_mins(10);
         let preview = f.engine.preview_delete(session, &cx, sql, deadline).await.unwrap();
         assert_eq!((preview.range.first, preview.rows), (1_704_067_200_000, rows), "{dialect}");
     }

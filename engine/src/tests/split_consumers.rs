@@ -8,7 +8,7 @@ use client::{Code, Consumer, ConsumerSettings};
 
 use super::{Fixture, for_60_tables};
 
-const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const HANG_DEADLINE: Duration = Duration::from_mins(1);
 const TABLES: usize = 60;
 
 async fn with_topic() -> Fixture {

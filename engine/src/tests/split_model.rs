@@ -26,7 +26,7 @@ const SPLITS_MAX: u32 = 3;
 /// The fixture's database has the vgroups 2 to 4. Only the first and its descendants are split.
 const ROOT: u32 = 2;
 pub(super) const FIRST_CHILD: u32 = 5;
-const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const HANG_DEADLINE: Duration = Duration::from_mins(1);
 /// A consumer may stop at any time, so the check does not depend on how long it waits for a message.
 const POLL: Duration = Duration::from_millis(20);
 const EMPTY_POLLS_MAX: usize = 8;

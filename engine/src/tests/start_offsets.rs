@@ -8,7 +8,7 @@ use client::{Consumer, ConsumerSettings, Message};
 use super::consumer::receive;
 use super::{Fixture, for_60_tables};
 
-const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const HANG_DEADLINE: Duration = Duration::from_mins(1);
 const POLL_WAIT: Duration = Duration::from_millis(20);
 const ONE_ROW: &str = "INSERT INTO a0 USING s TAGS (0) VALUES (1, 7)";
 

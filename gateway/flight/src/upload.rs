@@ -16,7 +16,7 @@ use super::ipc::Decoder;
 
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The longest pause between two messages.
-const IDLE_MAX: Duration = Duration::from_secs(600);
+const IDLE_MAX: Duration = Duration::from_mins(10);
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Upload<'a> {

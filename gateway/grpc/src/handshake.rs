@@ -20,7 +20,7 @@ use tonic::transport::server::{Connected, TcpConnectInfo};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The least time between two log entries about callers that refuse the certificate.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The connections that are ready for HTTP/2. Each handshake uses the acceptor that is current when it begins.
 pub(super) fn secure(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::LogLimit;
 use tokio::time::Instant;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 /// Lines a minute for one cause and IP address, so that a client that keeps retrying does not hide the others.
 const REPEATS_MAX: usize = 3;
 /// Lines a minute for one label, so that a flood of one kind does not hide the other kinds.

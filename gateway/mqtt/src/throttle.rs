@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::LogLimit;
 use tokio::time::Instant;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 const FAILURES_MAX: u32 = 10;
 const ADDRESSES_MAX: usize = 100_000;
 const LOGGED_CLIENTS_MAX: usize = 1_000;

@@ -25,7 +25,7 @@ use super::session::{Effects, Unacknowledged};
 use super::state::State;
 
 /// How long after its deadline a client waits for queued messages. The limit lets it leave a node whose disk hangs.
-pub(super) const GRACE: Duration = Duration::from_secs(60);
+pub(super) const GRACE: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub(super) struct Writes {

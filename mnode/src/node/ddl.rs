@@ -19,7 +19,7 @@ use crate::state::{ChangeId, Command, GroupKey, QueueChange, RuleChange, ViewSpe
 /// How long a statement waits for another one on the same database before it answers 0x03D3.
 const CONFLICT_WAIT: Duration = Duration::from_secs(10);
 /// How long a statement waits for its vnodes. It goes on after that.
-const VNODES_WAIT: Duration = Duration::from_secs(60);
+const VNODES_WAIT: Duration = Duration::from_mins(1);
 
 /// How a statement ended well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

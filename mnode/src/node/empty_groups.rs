@@ -16,7 +16,7 @@ use crate::vnode_control::IdleGroup;
 
 /// How long a subscription waits while room is being made. A removal may queue behind a rebalance of every group of the
 /// topic. The SDK waits twice as long for its answer.
-const ROOM_WAIT: Duration = Duration::from_secs(60);
+const ROOM_WAIT: Duration = Duration::from_mins(1);
 
 impl Inner {
     /// Carries out the removal that is due in a database.

@@ -21,7 +21,7 @@ use crate::state::integration_tests::{create, id, integration};
 use crate::state::{ChangeId, KafkaGeneration};
 
 const DNODES: [DnodeId; 3] = [DnodeId(1), DnodeId(2), DnodeId(3)];
-const HANG_DEADLINE: Duration = Duration::from_secs(60);
+const HANG_DEADLINE: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Wires {

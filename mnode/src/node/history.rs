@@ -13,9 +13,9 @@ use crate::state::{ClusterCommand, Command, MNODES_DEFAULT, MnodeState};
 /// How long after DROP MNODE the operator can choose the successor with CREATE MNODE.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(30);
 /// How long after DROP MNODE that dnode is not promoted again.
-const DROPPED_MNODE_WAIT: Duration = Duration::from_secs(600);
+const DROPPED_MNODE_WAIT: Duration = Duration::from_mins(10);
 /// How long one of the server's databases keeps a REPLICA 1 that a statement has set, unless a dnode joins.
-const LOWERED_REPLICA_WAIT: Duration = Duration::from_secs(3_600);
+const LOWERED_REPLICA_WAIT: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {

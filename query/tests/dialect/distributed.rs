@@ -239,7 +239,7 @@ async fn scanning(cluster: &Cluster, then: Then) -> QueryStream {
 
 fn block_on<T>(test: impl Future<Output = T>) -> T {
     let runtime = Builder::new_current_thread().enable_time().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await.expect("no hang") })
+    runtime.block_on(async { tokio::time::timeout(Duration::from_mins(1), test).await.expect("no hang") })
 }
 
 async fn memory_released(cluster: &Cluster) {

@@ -103,7 +103,7 @@ fn a_retained_message_expires() {
     client.subscribe("a", 0);
     let properties = client.receive().properties;
     assert!((500..=600).any(|left| properties == [MessageExpiryInterval::new(left).unwrap().into()]));
-    server.advance(Duration::from_secs(600));
+    server.advance(Duration::from_mins(10));
     client.subscribe("a", 0);
     client.ping();
 }

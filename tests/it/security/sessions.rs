@@ -18,7 +18,7 @@ fn start() -> (Server, ConnectionSettings) {
     options.user = "ann".into();
     options.password = "Secret-1".into();
     options.database = "d".into();
-    options.connect_timeout = Duration::from_secs(60);
+    options.connect_timeout = Duration::from_mins(1);
     options.retry = RetryPolicy::never();
     (server, options)
 }

@@ -16,7 +16,7 @@ use super::log::Log;
 use super::{ReservedPort, tidemark_path};
 
 /// How long anything may take that should be done in a second: a bound on a hang, not a measurement.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_mins(1);
 
 /// In place of an argument: pass no `--http`.
 const DEFAULT_HTTP: &str = "(default http)";

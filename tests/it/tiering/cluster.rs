@@ -88,7 +88,7 @@ pub async fn replicas_move_without_downloads_and_outlast_faults(store: Store) {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(180), released).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(3), released).await.unwrap();
     await_sweep(&db, "in use: 0, unused: 0").await;
     assert_eq!(store.parts(), [""; 0]);
 }

@@ -7,7 +7,7 @@ use client::{Code, ConsumerSettings};
 use super::{all, column, prepared, run};
 use crate::support::{Sentinel, Server, consumer, next_message, query};
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// The gaps are minutes long, so only the test can move the clock that far.
 // Subscription scenarios: 72

@@ -13,7 +13,7 @@ use crate::write::{Load, write_all};
 /// Runs of each query after one that warms up; the median is told.
 const RUNS: usize = 5;
 /// How long the last cache may take to fill.
-const FILLED_WITHIN: Duration = Duration::from_secs(60);
+const FILLED_WITHIN: Duration = Duration::from_mins(1);
 
 pub(super) async fn run(target: &Target, tables: u64, rows: u64) -> Result<Report> {
     let connection = target.connect().await?;

@@ -86,7 +86,7 @@ mod tests {
     fn durations_read_as_people_write_them() {
         assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(parse_duration("10s"), Ok(Duration::from_secs(10)));
-        assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7_200)));
+        assert_eq!(parse_duration("2h"), Ok(Duration::from_hours(2)));
         for bad in ["", "10", "s", "1n", "-1s", "1.5s", "ms"] {
             assert!(parse_duration(bad).is_err(), "{bad:?}");
         }

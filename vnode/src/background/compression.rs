@@ -22,7 +22,7 @@ const AGE_MAX_S: i64 = 3_600;
 /// bytes, so there the job waits until it is asked for.
 const START_DELAY: Duration = Duration::from_secs(if cfg!(test) { 86_400 } else { 10 });
 /// The wait after a failure, as on a full disk.
-const RETRY_DELAY: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 /// About what a job's buffers and zstd contexts take.
 const JOB_BYTES: usize = 2 << 20;
 

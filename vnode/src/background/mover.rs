@@ -31,7 +31,7 @@ const START_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 << 30 } else
 /// The wait after a failure doubles up to the maximum.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 /// With the time that an attempt takes, it must be below the five minutes of the alerting rule `TidemarkColdStoreFailing`.
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(120);
+const RETRY_DELAY_MAX: Duration = Duration::from_mins(2);
 /// The longest wait for the mnode to confirm SS_KEEPLOCAL.
 const CONFIRM_MAX: Duration = Duration::from_secs(5);
 /// How long TO LOCAL waits for the readers and exports that still have a stub. Lower in tests.

@@ -25,7 +25,7 @@ use crate::subscribe::UnreadSearch;
 pub(crate) use services::{Service, services};
 
 /// While segments are released one by one, the warning repeats at this interval.
-const WARNING_INTERVAL: std::time::Duration = std::time::Duration::from_secs(60);
+const WARNING_INTERVAL: std::time::Duration = std::time::Duration::from_mins(1);
 
 /// The holds of one vnode.
 pub(crate) struct Holds {

@@ -13,7 +13,7 @@ use super::VnodeState;
 /// The most views that wait for their digest. Each pins memtables and data files.
 const WAITING_MAX: usize = 4;
 /// How long a view waits for its digest.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const WAIT_MAX: Duration = Duration::from_mins(1);
 
 /// What has no history in the state, as it was at one version. The history of tables and tags is kept back to that
 /// version while the view exists.

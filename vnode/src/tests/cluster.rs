@@ -25,7 +25,7 @@ pub(super) async fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("waited for {what}"))
+    tokio::time::timeout(Duration::from_mins(1), wait).await.unwrap_or_else(|_| panic!("waited for {what}"))
 }
 
 #[derive(Debug, Default)]

@@ -137,7 +137,7 @@ struct Run {
 impl Run {
     async fn play(self, context: &Arc<Context>, listener: &TcpListener) {
         let (_stop_sender, stop) = watch::channel(None);
-        let end = Instant::now() + Duration::from_secs(3_600);
+        let end = Instant::now() + Duration::from_hours(1);
         let (_lease_sender, lease) = watch::channel(Lease { end, shares: Vec::new() });
         let lifecycle = Lifecycle {
             context: Arc::clone(context),
@@ -162,7 +162,7 @@ impl Run {
         let options = Inbound::default();
         tokio::select! {
             ended = Box::pin(inbound::read(&lifecycle, &options)) => panic!("{ended:?}"),
-            played = timeout(Duration::from_secs(60), broker) => played.unwrap(),
+            played = timeout(Duration::from_mins(1), broker) => played.unwrap(),
         }
     }
 }
@@ -188,7 +188,7 @@ async fn each_lost_session_is_reported_once_across_stops_and_moves() {
             }
             run.play(&context, &listener).await;
             context.events.push(ID, EventKind::Error { error: MARK.to_owned() });
-            timeout(Duration::from_secs(60), server.marked.notified()).await.unwrap();
+            timeout(Duration::from_mins(1), server.marked.notified()).await.unwrap();
 
             let errors = std::mem::take(&mut *server.errors.lock());
             let reports = errors.iter().filter(|error| error.contains("0x710b")).count();

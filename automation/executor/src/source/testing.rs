@@ -131,7 +131,7 @@ impl Host for Server {
         let outcomes = Vec::from_iter(pack.messages.iter().map(|message| outcome(message.payload)));
         let is_slow = pack.messages.iter().any(|message| message.payload == b"slow");
         if is_slow {
-            tokio::time::sleep(Duration::from_secs(900)).await;
+            tokio::time::sleep(Duration::from_mins(15)).await;
         }
         Ok(outcomes)
     }

@@ -95,7 +95,7 @@ impl Server {
 
     async fn until(&self, condition: impl FnMut(&ServerState) -> bool) {
         let mut states = self.0.subscribe();
-        let reached = timeout(Duration::from_secs(60), states.wait_for(condition)).await.is_ok();
+        let reached = timeout(Duration::from_mins(1), states.wait_for(condition)).await.is_ok();
         assert!(reached, "{:?}", self.0.borrow());
     }
 

@@ -15,7 +15,7 @@ use super::transition::Transition;
 
 /// A checkpoint follows the previous one after a second for each 10 kB of that one, within these bounds.
 const CHECKPOINT_PERIOD_MIN: Duration = Duration::from_secs(30);
-const CHECKPOINT_PERIOD_MAX: Duration = Duration::from_secs(300);
+const CHECKPOINT_PERIOD_MAX: Duration = Duration::from_mins(5);
 const CHECKPOINT_BYTES_PER_S: usize = 10_000;
 /// The checkpoints of all alerts are spread over this time for each alert.
 const SPREAD_MS: u64 = 100;

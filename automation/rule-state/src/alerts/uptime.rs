@@ -22,7 +22,7 @@ pub(super) const STALL: Duration = Duration::from_secs(3);
 const TICK: Duration = Duration::from_secs(1);
 /// It makes the outages of consecutive ticks one.
 const OVERLAP: Duration = Duration::from_millis(500);
-const HEARTBEAT_MAX: Duration = Duration::from_secs(60);
+const HEARTBEAT_MAX: Duration = Duration::from_mins(1);
 
 /// The outages as the node that runs the alerts knows them.
 pub(super) struct Uptime {

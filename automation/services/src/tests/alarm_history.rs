@@ -40,7 +40,7 @@ pub(super) async fn await_alarms(f: &Fixture, least: usize, condition: &str, ste
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(180), polled).await.expect(condition);
+    tokio::time::timeout(Duration::from_mins(3), polled).await.expect(condition);
 }
 
 async fn details(f: &Fixture, condition: &str) -> Vec<Details> {
@@ -183,7 +183,7 @@ async fn private_and_unannounced_alarms_send_no_events() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(180), stored).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(3), stored).await.unwrap();
     assert_eq!(events().await.unwrap().len(), 2);
 }
 

@@ -110,7 +110,7 @@ async fn run(f: &Fixture, seed: u64) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        let is_counted = tokio::time::timeout(Duration::from_secs(60), counted).await.is_ok();
+        let is_counted = tokio::time::timeout(Duration::from_mins(1), counted).await.is_ok();
         assert!(is_counted, "ignored_rows is not {late_rows}: seed={seed} round={round}");
         supervisor.stop().await;
     }
@@ -198,7 +198,7 @@ async fn await_reasons(f: &Fixture, are_expected: impl Fn(&[String]) -> bool) ->
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let ended = tokio::time::timeout(Duration::from_secs(60), polled).await;
+    let ended = tokio::time::timeout(Duration::from_mins(1), polled).await;
     assert!(ended.is_ok(), "{reasons:?}");
     reasons.join("\n")
 }

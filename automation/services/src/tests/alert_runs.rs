@@ -22,7 +22,7 @@ pub(super) async fn await_rows(f: &Fixture, sql: &str, expected: &str) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let ended = tokio::time::timeout(Duration::from_secs(120), polled).await;
+    let ended = tokio::time::timeout(Duration::from_mins(2), polled).await;
     assert!(ended.is_ok(), "{sql}: found {found:?}, expected {expected:?}");
 }
 

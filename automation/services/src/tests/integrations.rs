@@ -122,7 +122,7 @@ async fn an_expired_backlog_is_skipped_on_enable() {
         engine.begin_shutdown();
     };
     let both = async { tokio::join!(services.clean_up(), cleaned) };
-    tokio::time::timeout(std::time::Duration::from_secs(60), both).await.unwrap();
+    tokio::time::timeout(std::time::Duration::from_mins(1), both).await.unwrap();
     assert_eq!(lag(&fixture).await, None);
     fixture.sql("ENABLE INTEGRATION h").await;
     assert_eq!(lag(&fixture).await, Some(0));

@@ -36,7 +36,7 @@ async fn until(f: &Fixture, step_ns: i64, is_true: impl AsyncFn() -> bool) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), polled).await.expect("the condition holds");
+    tokio::time::timeout(Duration::from_mins(1), polled).await.expect("the condition holds");
 }
 
 async fn until_active(f: &Fixture, step_ns: i64, originators: &[&str]) {

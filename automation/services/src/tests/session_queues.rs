@@ -161,7 +161,7 @@ async fn await_large_rows(db: &Fixture, stable: &str, count: usize) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(120), wait).await.expect(&sql);
+    tokio::time::timeout(Duration::from_mins(2), wait).await.expect(&sql);
 }
 
 async fn acknowledge(db: &Fixture, id: &str, acknowledged: u64) {

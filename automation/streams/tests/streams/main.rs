@@ -30,7 +30,7 @@ impl Fixture {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), matched).await.expect(sql);
+        tokio::time::timeout(Duration::from_mins(1), matched).await.expect(sql);
     }
 
     /// Closes the node, and returns its directory once that can be opened again.
@@ -45,7 +45,7 @@ impl Fixture {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), released).await.expect("the directory is released");
+        tokio::time::timeout(Duration::from_mins(1), released).await.expect("the directory is released");
         dir
     }
 }

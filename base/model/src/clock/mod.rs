@@ -16,7 +16,7 @@ pub use watch::{ClockEvent, ClockReading, ClockRecord, ClockWatch, PendingJump};
 /// Two clocks, or two readings of one, that differ by more than this cannot both be right.
 pub const CLOCK_TOLERANCE_NS: i64 = 10_000_000_000;
 /// The default for how long nothing is deleted by age after a jump of the clock.
-pub const CLOCK_GRACE: Duration = Duration::from_secs(24 * 3_600);
+pub const CLOCK_GRACE: Duration = Duration::from_hours(24);
 
 /// Wall clock. The server's own reads the system's; tests move a [`ManualClock`].
 pub trait Clock: Send + Sync + fmt::Debug {

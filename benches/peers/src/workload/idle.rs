@@ -23,7 +23,7 @@ const GROUPS: u64 = 16;
 /// Subscribing at the same time.
 const AT_ONCE: usize = 16;
 /// For all of them to have their vgroups.
-const SETTLE: Duration = Duration::from_secs(120);
+const SETTLE: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_secs(1);
 /// Until what joining leaves behind is done: commits, checkpoints, memory that goes back.
 const QUIET: Duration = Duration::from_secs(10);

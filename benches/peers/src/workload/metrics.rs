@@ -32,7 +32,7 @@ const LAST_METRIC_SERIES: u64 = 2;
 const RECENT_STEPS: u64 = 60;
 const DASHBOARD_PERIOD: Duration = Duration::from_millis(200);
 /// A consumer that gets nothing for so long has lost samples.
-const STALL: Duration = Duration::from_secs(60);
+const STALL: Duration = Duration::from_mins(1);
 
 /// A server that has been restarted and flushed after its writes.
 struct Stored {

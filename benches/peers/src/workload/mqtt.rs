@@ -20,7 +20,7 @@ pub(super) const CLIENTS: u64 = 100;
 const WINDOWS: [(u64, u64); 2] = [(1, 2_000), (20, 8_000)];
 const TELEMETRY: &str = "v1/devices/me/telemetry";
 const ROWS_POLL: Duration = Duration::from_millis(100);
-const ROWS_TIMEOUT: Duration = Duration::from_secs(60);
+const ROWS_TIMEOUT: Duration = Duration::from_mins(1);
 const IDLE_CONNECTIONS: u64 = 10_000;
 const CONNECTING_AT_ONCE: usize = 64;
 /// Lets the allocator return what connecting left behind.

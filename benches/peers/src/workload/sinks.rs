@@ -19,7 +19,7 @@ const SINKS: [(Kind, u64); 4] =
 /// The pause between two polls is half the estimated time that is left, within these bounds. Each poll costs the server time.
 const POLL_MIN: Duration = Duration::from_millis(10);
 const POLL_MAX: Duration = Duration::from_millis(250);
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
+const DELIVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Measures every sink with its default settings and with others.
 pub async fn run(bench: &Bench) -> Result<Vec<Line>> {

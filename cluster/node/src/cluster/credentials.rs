@@ -22,7 +22,7 @@ pub(super) const HEADER: &str = "x-tidemark-peer";
 /// The lowest protocol version in a claim. The previous release signs with it until it has opened its metadata.
 pub(super) const VERSION_MIN: u32 = ClusterLevel::PREVIOUS.number() - 1;
 /// The least time between two log entries about calls from another cluster.
-const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(60);
+const FOREIGN_LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The secret that all nodes of a cluster share, and a second one that is accepted while it changes.
 #[derive(Clone)]

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// How long a refusal explains other errors. While its cause lasts, each heartbeat renews it.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(3);
 /// The least time between two log entries about one peer and cause.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Given the error of a call, returns what is wrong with the peer's certificate and the remedy, if that was the cause.
 pub type CertificateDiagnosis = Arc<dyn Fn(&(dyn StdError + 'static)) -> Option<Error> + Send + Sync>;

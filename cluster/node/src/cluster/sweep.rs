@@ -19,7 +19,7 @@ use crate::local::sweep::{Census, Scope, SweepContext, Sweeper};
 use crate::local::tier::marker::MarkerSource;
 
 /// A node lists its whole data directory for a census.
-const CENSUS_TIMEOUT: Duration = Duration::from_secs(120);
+const CENSUS_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum SweepRequest {

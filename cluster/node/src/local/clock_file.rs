@@ -32,8 +32,8 @@ use super::scratch::{blocking, io_error};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After a crash, the record is at most this old.
-const STORE_INTERVAL: Duration = Duration::from_secs(60);
-const REMINDER_INTERVAL: Duration = Duration::from_secs(3_600);
+const STORE_INTERVAL: Duration = Duration::from_mins(1);
+const REMINDER_INTERVAL: Duration = Duration::from_hours(1);
 
 type Record = (ClockRecord, JumpRecord);
 

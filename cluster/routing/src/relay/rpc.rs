@@ -232,7 +232,7 @@ mod tests {
         }
     }
 
-    const MINUTE: Duration = Duration::from_secs(60);
+    const MINUTE: Duration = Duration::from_mins(1);
 
     fn request(device: &str) -> DeviceRequest<'_> {
         DeviceRequest { node: DnodeId(2), random: u32::MAX, device, body: "{}", patience: Some(MINUTE) }

@@ -27,7 +27,7 @@ use crate::{admin, brokers, metadata, unsupported};
 /// After this long without a fetch, a connection gives up its readers.
 const RELEASE_AFTER: Duration = Duration::from_secs(10);
 /// As in Kafka. Clients close their idle connections after nine minutes.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Returns when the session ends or the server stops. The connection then ends, and does not poll it again.
 type Stop = BoxFuture<'static, ()>;

@@ -34,7 +34,7 @@ const CHUNKS_MAX: usize = 128;
 /// How long a client may pause within a request or a response.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a whole request or response may take.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
+const TRANSFER_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long the last response may take to reach the client.
 const LINGER: Duration = Duration::from_secs(1);
 

@@ -27,7 +27,7 @@ use crate::topics::Topic;
 /// How long OffsetFetch waits for searches before the client must ask again. The member's heartbeats wait behind it.
 const SEARCH_WAIT: Duration = Duration::from_secs(2);
 /// How often a partition without an offset is checked for whether its messages have expired.
-const RECHECK: Duration = Duration::from_secs(60);
+const RECHECK: Duration = Duration::from_mins(1);
 
 /// A group's starts in one topic. Dropping it ends the searches.
 pub(super) struct Starts {

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// By default, no client resends a record for longer.
-const KEPT: Duration = Duration::from_secs(300);
+const KEPT: Duration = Duration::from_mins(5);
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 /// Of all senders. Further records are not remembered.
 const RECORDS_MAX: usize = 1_000_000;

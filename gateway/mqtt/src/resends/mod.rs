@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use super::mailbox::message_bytes;
 
 /// Clients wait up to two minutes before they connect again.
-const KEPT: Duration = Duration::from_secs(300);
+const KEPT: Duration = Duration::from_mins(5);
 const BYTES_MAX: usize = 32 << 20;
 
 /// What has become of a message that was not acknowledged.

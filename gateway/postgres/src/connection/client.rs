@@ -22,10 +22,10 @@ const UNRESERVED_BYTES_MAX: usize = 64 << 10;
 /// The input buffer, the checked copy and the decoded form.
 const COPIES: usize = 3;
 /// How long such a message may stall.
-const STALL_MAX: Duration = Duration::from_secs(60);
+const STALL_MAX: Duration = Duration::from_mins(1);
 
 /// How long a COPY may wait for data. It holds memory of the same budget.
-const COPY_STALL_MAX: Duration = Duration::from_secs(600);
+const COPY_STALL_MAX: Duration = Duration::from_mins(10);
 
 /// A logged-in client.
 pub(super) struct Client<'a> {

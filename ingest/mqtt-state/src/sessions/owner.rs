@@ -40,7 +40,7 @@ const ENDS_MAX: usize = 4_096;
 /// many new sessions, long before its buffer is full.
 const OPENED_PER_FLUSH: u64 = 1_024;
 const LOAD_PAUSE_MAX: Duration = Duration::from_secs(1);
-const LOG_PERIOD: Duration = Duration::from_secs(60);
+const LOG_PERIOD: Duration = Duration::from_mins(1);
 
 /// Its task ends when it is dropped.
 pub(super) struct Owner {

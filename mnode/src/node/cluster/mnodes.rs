@@ -10,8 +10,8 @@ use crate::node::Inner;
 use crate::state::{ClusterCommand, MNODES_DEFAULT, MnodeState};
 
 /// How long a new cluster may wait for its third dnode without a warning.
-const FORMING_TIME: Duration = Duration::from_secs(60);
-const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+const FORMING_TIME: Duration = Duration::from_mins(1);
+const WARNING_INTERVAL: Duration = Duration::from_mins(10);
 
 impl Inner {
     pub(super) async fn add_missing_mnodes(&self) -> Result<()> {

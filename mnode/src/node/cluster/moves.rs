@@ -18,7 +18,7 @@ use crate::state::{ClusterCommand, Move};
 /// Moves that copy data at once.
 pub(super) const MOVES_MAX: usize = 4;
 /// A move that takes longer gives up its slot, so that a damaged vgroup cannot block the queue. It is still retried.
-const SLOT_TIME_MAX: Duration = Duration::from_secs(600);
+const SLOT_TIME_MAX: Duration = Duration::from_mins(10);
 
 pub(super) async fn run(inner: &Arc<Inner>) {
     let mut changes = inner.notices.changes();

@@ -10,7 +10,7 @@ use super::{POLL, moves};
 use crate::node::Inner;
 
 /// How long a statement waits in all.
-const WAIT_MAX: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_mins(5);
 /// How long it waits for an offline dnode, which may only be restarting.
 const OFFLINE_WAIT_MAX: Duration = Duration::from_secs(10);
 const CONTINUES: &str = "the work continues in the background";

@@ -26,7 +26,7 @@ async fn main() -> Outcome {
     let ready = lines.next_line().await?.unwrap_or_default();
     let http =
         ready.split(' ').find_map(|field| field.strip_prefix("http=")).ok_or("the server did not start")?;
-    tokio::time::timeout(Duration::from_secs(120), run(&format!("ws://root:taosdata@{http}"))).await??;
+    tokio::time::timeout(Duration::from_mins(2), run(&format!("ws://root:taosdata@{http}"))).await??;
     println!("ok: prepared statement, query, subscription");
     Ok(())
 }

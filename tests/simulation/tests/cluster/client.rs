@@ -25,7 +25,7 @@ use crate::schema::{self, DATABASE, Kind, LONG_KEEP_MINUTES, METER, Numbers};
 /// Every request to a vgroup ends within this time, whatever fails.
 const REQUEST_MAX: Duration = Duration::from_secs(45);
 /// The same for the mnode, which waits for the vgroups.
-const STATEMENT_MAX: Duration = Duration::from_secs(360);
+const STATEMENT_MAX: Duration = Duration::from_mins(6);
 /// How long the followers are given to apply what their leader has.
 const CATCH_UP: Duration = Duration::from_millis(500);
 

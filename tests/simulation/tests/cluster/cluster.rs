@@ -26,7 +26,7 @@ use crate::schema::START_MS;
 pub const DNODES: [DnodeId; 4] = [DnodeId(1), DnodeId(2), DnodeId(3), DnodeId(4)];
 const STORAGE_BYTES: usize = 256 << 20;
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
-const CLOSE_MAX: Duration = Duration::from_secs(60);
+const CLOSE_MAX: Duration = Duration::from_mins(1);
 
 /// Bugs that the simulation must notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

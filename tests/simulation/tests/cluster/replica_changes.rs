@@ -22,7 +22,7 @@ use crate::world::{describe, recover, set_up};
 
 const FULL_TIME: Duration = Duration::from_secs(5);
 /// How long the moves may take once the last fault has ended.
-const SETTLING_MAX: Duration = Duration::from_secs(60);
+const SETTLING_MAX: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Repeats the statement, which is refused while replicas move, until the catalog has the new value.

@@ -23,7 +23,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(30);
 /// A node that takes longer to write to and read every group does not serve.
 const PROBE_MAX: Duration = Duration::from_secs(3);
 /// It covers the longest pause between two attempts to restore a replica.
-const RECOVERY_MAX: Duration = Duration::from_secs(120);
+const RECOVERY_MAX: Duration = Duration::from_mins(2);
 
 pub async fn wait_until(what: &str, condition: impl Fn() -> bool) -> Result<()> {
     let deadline = Instant::now() + WAIT_MAX;

@@ -19,7 +19,7 @@ pub fn start_engine(components: Components) -> Result<(Arc<Engine>, Session)> {
         memory_bytes: 512 << 20,
         queries: EngineSettings { parallelism: 1, memory_bytes: 256 << 20 },
         query_spill_bytes: 0,
-        result_idle_timeout: Duration::from_secs(60),
+        result_idle_timeout: Duration::from_mins(1),
         session_idle_timeout: Duration::ZERO,
         blocking_threads: 1,
         integrations: IntegrationLimits::default(),

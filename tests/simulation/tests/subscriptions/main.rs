@@ -47,7 +47,7 @@ const STEPS: usize = 150;
 const PLANTED_STEPS_MAX: usize = 2_000;
 /// For a planted bug that shows only after the storm.
 const FEW_STEPS: usize = 20;
-const RUN_MAX: Duration = Duration::from_secs(1_800);
+const RUN_MAX: Duration = Duration::from_mins(30);
 
 const EVERYTHING: Mix = Mix {
     traffic: Traffic::Busy,

@@ -15,7 +15,7 @@ const SLOW_MESSAGE_TIME: Duration = Duration::from_secs(1);
 /// A slow member catches up at the end of each cycle, before retention deletes what it has not read.
 const SLOW_CYCLE_SECONDS: f64 = 1_200.0;
 const CATCH_UP_SECONDS: f64 = 30.0;
-const PAUSE_BETWEEN_RUNS: Duration = Duration::from_secs(300);
+const PAUSE_BETWEEN_RUNS: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Copy, PartialEq)]
 enum Pace {

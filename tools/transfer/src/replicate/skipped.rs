@@ -16,7 +16,7 @@ use super::source::Source;
 
 /// The pause between checks doubles from the first to the longest.
 const PAUSE_FIRST: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(600);
+const PAUSE_MAX: Duration = Duration::from_mins(10);
 /// A check delays the replication by at most about this time.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_TIMEOUT: Duration = Duration::from_millis(10);

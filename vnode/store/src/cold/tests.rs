@@ -246,7 +246,7 @@ fn a_failing_store_is_unavailable_until_it_recovers() {
 #[tokio::test]
 async fn a_prefetch_is_one_round_of_requests_that_readers_share() {
     let fixture = Fixture::new();
-    let tier = fixture.real_tier(Duration::from_secs(600));
+    let tier = fixture.real_tier(Duration::from_mins(10));
     let reader = Arc::new(fixture.reader(&tier));
     let blocks = [9, 0, 1, 1, 4, 7, 8];
     fixture.store.set_fault(Some(StoreFault::Hang));
@@ -269,7 +269,7 @@ async fn a_prefetch_is_one_round_of_requests_that_readers_share() {
 async fn a_read_of_a_hanging_store_ends_when_it_is_not_wanted() {
     let fixture = Fixture::new();
     fixture.store.set_fault(Some(StoreFault::Hang));
-    let tier = fixture.real_tier(Duration::from_secs(600));
+    let tier = fixture.real_tier(Duration::from_mins(10));
     let abandoned = Arc::new(AtomicBool::new(false));
     let start = |block: u64, abandoned: Arc<AtomicBool>| {
         let reader = RemoteReader::new(fixture.stub(), Some(Arc::clone(&tier)), abandoned);
@@ -290,7 +290,7 @@ async fn a_read_of_a_hanging_store_ends_when_it_is_not_wanted() {
 #[tokio::test]
 async fn a_cancelled_read_stops_its_requests_and_its_prefetches() {
     let fixture = Fixture::new();
-    let tier = fixture.real_tier(Duration::from_secs(600));
+    let tier = fixture.real_tier(Duration::from_mins(10));
     let reader = Arc::new(fixture.reader(&tier));
     let start = |block: u64| {
         let reader = Arc::clone(&reader);
@@ -332,7 +332,7 @@ async fn a_slow_read_outlasts_the_timeout_unless_other_requests_fail() {
 #[tokio::test]
 async fn cached_reads_get_a_thread_while_a_failing_store_fills_the_pool() {
     let fixture = Fixture::new();
-    let tier = fixture.real_tier(Duration::from_secs(600));
+    let tier = fixture.real_tier(Duration::from_mins(10));
     let reader = Arc::new(fixture.reader(&tier));
     let start = |block: u64| {
         let reader = Arc::clone(&reader);

@@ -57,7 +57,7 @@ impl TierOptions {
             cache_bytes: 1 << 30,
             free_bytes_min: 1 << 30,
             file_bytes_min: 1 << 20,
-            quiet: Duration::from_secs(3600),
+            quiet: Duration::from_hours(1),
             timeout: Duration::from_secs(30),
         }
     }

@@ -29,7 +29,7 @@ const BATCH_REQUESTS_MAX: usize = 1_024;
 /// A batch takes no further request once it has this size.
 const BATCH_BYTES_MAX: usize = 2 << 20;
 /// A batch without an answer counts as an outage after this time.
-const SLOW_CALL: Duration = Duration::from_secs(60);
+const SLOW_CALL: Duration = Duration::from_mins(1);
 const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 

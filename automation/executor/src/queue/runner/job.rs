@@ -22,7 +22,7 @@ use crate::stop::Stop;
 
 /// The acknowledged and late messages of one queue that may be running.
 const DETACHED_MAX: usize = 10_000;
-const DETACHED_TIMEOUT: Duration = Duration::from_secs(600);
+const DETACHED_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// What the messages of one attempt share.
 pub(super) struct Environment {

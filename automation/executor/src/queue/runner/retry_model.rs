@@ -65,7 +65,7 @@ impl Node for TestNode {
         };
         if fails {
             if reading.hangs {
-                sleep(Duration::from_secs(300)).await;
+                sleep(Duration::from_mins(5)).await;
             }
             return Err(Error::of(Code::DeliveryFailed));
         }

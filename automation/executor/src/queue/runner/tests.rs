@@ -390,7 +390,7 @@ async fn a_failed_chain_is_initialized_again_until_it_works() {
     // No further catalog arrives, so each later version is a new attempt.
     for is_working in [false, false, true] {
         is_broken.store(!is_working, Ordering::SeqCst);
-        tokio::time::timeout(Duration::from_secs(600), test.loader.loaded()).await.unwrap();
+        tokio::time::timeout(Duration::from_mins(10), test.loader.loaded()).await.unwrap();
         assert_eq!(test.loader.version.as_ref().unwrap().chains.failed().is_empty(), is_working);
         assert_eq!(test.run(&["fine"]).await.given_up.is_empty(), is_working);
     }

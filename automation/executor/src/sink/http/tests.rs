@@ -301,7 +301,7 @@ async fn no_request_is_sent_before_retry_after() {
     assert!(held.is_empty());
 
     tokio::time::pause();
-    tokio::time::advance(std::time::Duration::from_secs(600)).await;
+    tokio::time::advance(std::time::Duration::from_mins(10)).await;
     tokio::time::resume();
     delivered(&mut receiver, &sink, None).await;
 }

@@ -58,7 +58,7 @@ async fn committed_ends_keep_later_records_with_old_timestamps() {
     // The second call finds the group's offset, and leaves it.
     for _ in 0..2 {
         producer.send(BaseRecord::<(), str>::to("b").payload("1").timestamp(1)).unwrap();
-        producer.flush(Duration::from_secs(60)).unwrap();
+        producer.flush(Duration::from_mins(1)).unwrap();
         Arc::clone(&source).commit_ends().await.unwrap();
     }
     let consumer: BaseConsumer<Callbacks> = source.options.create(|callbacks| callbacks).unwrap();

@@ -17,7 +17,7 @@ use crate::source::owner::Counts;
 use crate::source::reading::Reading;
 
 /// A longer call is reported as a problem. The server may throttle a pack for two minutes.
-const SLOW_CALL: Duration = Duration::from_secs(180);
+const SLOW_CALL: Duration = Duration::from_mins(3);
 const RETRY_PAUSE_FIRST: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3);
 

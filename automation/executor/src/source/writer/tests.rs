@@ -17,7 +17,7 @@ fn add(writer: &mut Writer<Vec<&'static str>>, payloads: &[&'static str]) -> boo
 }
 
 async fn is_held_back(writer: &mut Writer<Vec<&'static str>>) -> bool {
-    timeout(Duration::from_secs(600), writer.stored()).await.is_err()
+    timeout(Duration::from_mins(10), writer.stored()).await.is_err()
 }
 
 #[tokio::test(start_paused = true)]

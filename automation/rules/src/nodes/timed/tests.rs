@@ -174,7 +174,7 @@ async fn a_refused_generator_backs_off_and_loses_no_message() {
         // The first attempt is after 1 s, and the pauses are 1, 2, 4, 8 and then 10 s, less up to a quarter.
         tokio::time::sleep(Duration::from_millis(4_500)).await;
         assert_eq!(server.stored.lock().refusals, 3);
-        tokio::time::sleep(Duration::from_secs(600)).await;
+        tokio::time::sleep(Duration::from_mins(10)).await;
         let mut stored = server.stored.lock();
         assert!((63..=84).contains(&stored.refusals), "{}", stored.refusals);
         stored.refuses_emissions = false;

@@ -23,7 +23,7 @@ use crate::script::program::{Input, Program};
 const VARIABLES: [&str; 4] = ["TZ", "TZDIR", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH"];
 /// A child enforces the time limit itself. One that is silent for this long, and for [`PATIENCE_FACTOR`] times the limit,
 /// has been stopped or hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 const PATIENCE_FACTOR: u32 = 20;
 
 /// Dropping it kills the process.

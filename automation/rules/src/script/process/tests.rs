@@ -111,7 +111,7 @@ async fn a_killed_idle_child_is_reaped() {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(Duration::from_secs(60), reaped).await.unwrap();
+    timeout(Duration::from_mins(1), reaped).await.unwrap();
 }
 
 #[test]

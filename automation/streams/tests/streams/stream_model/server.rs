@@ -113,7 +113,7 @@ impl Server {
                 tokio::time::sleep(LAG_POLL_PERIOD).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), caught_up).await.expect(sql);
+        tokio::time::timeout(Duration::from_mins(1), caught_up).await.expect(sql);
     }
 
     /// Waits until each stream has stored that this hour of the first table is final. Its `lag` reaches 0 before that.
@@ -125,7 +125,7 @@ impl Server {
                 }
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), stored).await.expect("the hour must become final");
+        tokio::time::timeout(Duration::from_mins(1), stored).await.expect("the hour must become final");
     }
 
     pub async fn await_rows(&self, sql: &str, expected: &[&str]) {

@@ -14,7 +14,7 @@ use crate::workload::Bench;
 const ROWS: [u64; 2] = [10_000_000, 1_000_000];
 const ROWS_PER_WRITE: u64 = 100;
 const POLL: Duration = Duration::from_millis(100);
-const PATIENCE: Duration = Duration::from_secs(600);
+const PATIENCE: Duration = Duration::from_mins(10);
 
 pub(super) async fn run(bench: &Bench) -> Result<Line> {
     let (rows, mut rounds) = (ROWS.map(|rows| bench.amount(rows)), Vec::new());

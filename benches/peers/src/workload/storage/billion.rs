@@ -56,7 +56,7 @@ const WHOLE_QUERIES: [(&str, &str); 7] = [
     ),
 ];
 /// Such a query that takes longer has neither answered nor named a limit.
-const WHOLE_QUERY_TIME_MAX: Duration = Duration::from_secs(900);
+const WHOLE_QUERY_TIME_MAX: Duration = Duration::from_mins(15);
 /// Far below the default, which a small disk could not hold.
 const SPILL_BYTES: u64 = 2 << 30;
 

@@ -19,7 +19,7 @@ pub const CONNECTIONS: usize = 4;
 /// Tables that a statement makes.
 const TABLES_PER_STATEMENT: u64 = 1_000;
 /// A compaction may take so long.
-const COMPACT: Duration = Duration::from_secs(600);
+const COMPACT: Duration = Duration::from_mins(10);
 
 /// The writes of one connection.
 pub type Share = Arc<Vec<Write>>;

@@ -18,7 +18,7 @@ use crate::peer::tidemark::{self, DATABASE, STABLE};
 
 /// The start of a minute.
 const FIRST_MS: i64 = 1_700_000_040_000;
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_mins(5);
 const TARGET: &str = "results";
 
 /// Measures the delay and the rollup.

@@ -27,7 +27,7 @@ use super::scratch::{blocking, io_error};
 use super::vnodes::Vnodes;
 
 /// The wait after a start, so that recovery and returning clients come first.
-const START_DELAY: Duration = Duration::from_secs(600);
+const START_DELAY: Duration = Duration::from_mins(10);
 /// How often changed progress is stored.
 const SAVE_PERIOD: Duration = Duration::from_secs(10);
 /// The wait before a file is read again after an I/O error, or a suspect's replica is looked for again.

@@ -34,9 +34,9 @@ use super::tier::marker::MarkerSource;
 use super::vnodes::Vnodes;
 
 /// The first sweep does not wait for a whole period, or a server that restarts more often would never sweep.
-const FIRST_PAUSE_MAX: Duration = Duration::from_secs(60);
+const FIRST_PAUSE_MAX: Duration = Duration::from_mins(1);
 /// After a sweep that has stopped, and on a node that does not lead.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+const RETRY_PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// The latest sweep of this node.
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use crate::local::vnodes::Vnodes;
 const PERIOD_MIN: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(30);
 /// A node that has made no request by then makes one, because it may have been restarted during an outage.
-const START_DELAY: Duration = Duration::from_secs(60);
+const START_DELAY: Duration = Duration::from_mins(1);
 
 /// Never ends. Without remote files it makes no request.
 pub(super) async fn run(vnodes: &Vnodes, cold: &ColdTier) {

@@ -17,7 +17,7 @@ use super::split::Format;
 use crate::ws::reply::Reply;
 use crate::ws::request::Request;
 
-const WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
+const WAIT_MAX: Duration = Duration::from_hours(24);
 /// A poll without a timeout still waits this long for a backlog, because older connectors sleep after an empty reply.
 const BACKLOG_WAIT: Duration = Duration::from_millis(50);
 /// A long poll restarts this often, so that automatic commits go on.

@@ -17,7 +17,7 @@ use crate::errors::{PgError, PgResult};
 /// What `version()` returns. Clients read the version of the protocol's dialect from its start.
 const VERSION: &str = concat!("PostgreSQL 15.0 (Tidemark ", env!("CARGO_PKG_VERSION"), ")");
 
-const SLEEP_MAX: Duration = Duration::from_secs(3_600);
+const SLEEP_MAX: Duration = Duration::from_hours(1);
 const CHANGED_SETTINGS_MAX: usize = 64;
 
 pub(super) static FUNCTIONS: &[Function] = &[

@@ -50,7 +50,7 @@ async fn until(what: &str, mut is_true: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap_or_else(|_| panic!("timed out: {what}"));
+    tokio::time::timeout(Duration::from_mins(1), wait).await.unwrap_or_else(|_| panic!("timed out: {what}"));
 }
 
 fn drop_dnode(id: u32, force: bool, allow_data_loss: bool) -> ClusterChange {

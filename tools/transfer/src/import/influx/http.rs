@@ -20,7 +20,7 @@ pub(super) const TOO_LARGE: Code = Code::RequestTooLarge;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// InfluxDB sends nothing while it counts.
-const SILENCE_MAX: Duration = Duration::from_secs(1_800);
+const SILENCE_MAX: Duration = Duration::from_mins(30);
 /// Finds a dead host sooner.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 /// Below the time after which proxies close a connection.

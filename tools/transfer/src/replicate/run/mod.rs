@@ -37,13 +37,13 @@ use super::target::TargetDatabase;
 /// Offsets are committed after this many rows, even before [`COMMIT_PERIOD`] ends.
 const UNCOMMITTED_ROWS_MAX: u64 = 50_000;
 /// How long vgroups wait at a change of a super table while the others have nothing left to read.
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(60);
+const BARRIER_TIMEOUT: Duration = Duration::from_mins(1);
 /// A vgroup that takes longer to answer may be without a leader, and deliver the change later.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rebalances in a row that may interrupt the replication before it has applied a message.
 const INTERRUPTIONS_MAX: u32 = 10;
 /// How often --table-keep compares the catalogs.
-const KEEP_PERIOD: Duration = Duration::from_secs(60);
+const KEEP_PERIOD: Duration = Duration::from_mins(1);
 
 /// The first version of a WAL, unless a split created the vgroup.
 const FIRST_OFFSET: i64 = 1;

@@ -9,7 +9,7 @@ use tool_common::{Signals, note};
 use super::Replication;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-const NOTE_PERIOD: Duration = Duration::from_secs(60);
+const NOTE_PERIOD: Duration = Duration::from_mins(1);
 /// The retries of a whole run with --until-end. At an unreachable server, each takes about ten seconds.
 const UNTIL_END_RETRIES_MAX: u32 = 5;
 

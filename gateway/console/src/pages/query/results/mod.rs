@@ -24,7 +24,7 @@ const LIMITS: Limits = Limits {
     total_results: 200,
 };
 /// A result is freed after this time without use.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(30);
 /// Small batches go to the blocking thread together, up to this many.
 const BATCHES_AT_ONCE: usize = 256;
 const TAB_BYTES_MAX: usize = 64;

@@ -22,7 +22,7 @@ const LIMITS: Limits = Limits {
     session_results: 4,
     total_results: 100,
 };
-const RECEIVE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+const RECEIVE_TIME_MAX: Duration = Duration::from_mins(30);
 /// The body goes to the file in pieces of this size.
 const WRITE_BYTES: usize = 256 << 10;
 

@@ -20,7 +20,7 @@ use crate::web::Operator;
 /// Each has its own threads and buffers, outside the memory budgets.
 const JOBS_MAX: usize = 2;
 const WAIT_MAX: Duration = Duration::from_secs(30);
-const TIME_MAX: Duration = Duration::from_secs(10 * 60);
+const TIME_MAX: Duration = Duration::from_mins(10);
 const UNPACKED_BYTES_MAX: u64 = 500 << 20;
 const TABLES_MAX: usize = 100_000;
 const PENDING_BYTES_MAX: usize = 16 << 20;
