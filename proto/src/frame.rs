@@ -583,6 +583,8 @@ fn byte_array(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use arrow_array::{Float32Array, Int32Array, Int64Array, TimestampMillisecondArray};
     use proptest::prelude::*;
 
@@ -703,7 +705,7 @@ mod tests {
         let some = decode_some(&bytes, 0, |at| at == 0).unwrap();
         assert_eq!((some.columns[0].as_ref(), some.columns[1].as_ref()), (Some(&columns[0]), None));
         let cut = bytes.slice(..at + 3);
-        assert!(matches!(decode_some(&cut, 0, |_| false), Err(FrameError::Truncated { .. })));
+        assert_matches!(decode_some(&cut, 0, |_| false), Err(FrameError::Truncated { .. }));
     }
 
     #[test]
@@ -751,9 +753,9 @@ mod tests {
     fn says_what_it_cannot_carry() {
         let odd: ArrayRef = Arc::new(arrow_array::Date32Array::from(vec![1]));
         let mut out = vec![7];
-        assert!(matches!(encode(&[odd], &mut out), Err(FrameError::UnsupportedType(DataType::Date32))));
+        assert_matches!(encode(&[odd], &mut out), Err(FrameError::UnsupportedType(DataType::Date32)));
         assert_eq!(out, [7], "a refused frame leaves nothing behind");
-        assert!(matches!(encode(&[], &mut out), Err(FrameError::Shape(_))));
+        assert_matches!(encode(&[], &mut out), Err(FrameError::Shape(_)));
     }
 
     proptest! {

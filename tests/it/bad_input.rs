@@ -1,5 +1,6 @@
 //! Wrong input of every kind: a clear error with its code, nothing half done, and a server that goes on.
 
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -230,7 +231,7 @@ async fn keep_is_checked_when_it_is_altered_too() {
     query(&connection, "INSERT INTO d.n VALUES (now - 2d, 1, 'a')").await;
     for keep in ["0", "0m", "10,5,20", "365001", "99999999999", "99999999999999999999"] {
         let error = refused(&connection, &format!("ALTER DATABASE d KEEP {keep}")).await;
-        assert!(matches!(error.code(), Code::InvalidDatabaseOption | Code::Syntax), "{keep}: {error}");
+        assert_matches!(error.code(), Code::InvalidDatabaseOption | Code::Syntax, "{keep}: {error}");
     }
     assert_eq!(query(&connection, "SELECT v FROM d.n").await.len(), 1);
 }

@@ -1,6 +1,7 @@
 //! A disk without room, as a file-size limit shows it: writes fail one by one, what was acknowledged stays, and with room
 //! again writes are taken again, without a restart where the log can go on in another file.
 
+use std::assert_matches;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
@@ -43,7 +44,7 @@ async fn a_full_disk_fails_writes_one_by_one() {
             Ok(()) => acknowledged.push(n),
             Err(error) => {
                 refused += 1;
-                assert!(matches!(error.code(), Code::NoDiskSpace | Code::Io), "{error}");
+                assert_matches!(error.code(), Code::NoDiskSpace | Code::Io, "{error}");
                 assert!(error.may_retry(), "{error}");
                 assert_eq!(query(&connection, "SELECT SERVER_STATUS()").await.len(), 1, "the server goes on");
             }
@@ -98,7 +99,7 @@ async fn a_server_starts_on_a_full_disk() {
             "DROP TOPIC t",
         ] {
             let refused = connection.sql(sql).await.map(drop).expect_err(sql);
-            assert!(matches!(refused.code(), Code::NoDiskSpace | Code::Io), "{sql}: {refused}");
+            assert_matches!(refused.code(), Code::NoDiskSpace | Code::Io, "{sql}: {refused}");
             assert!(refused.may_retry(), "{sql}: {refused}");
             assert_eq!(count(&connection).await, 10, "after {sql}");
         }
@@ -181,7 +182,7 @@ fn a_log_file_on_a_full_disk_does_not_stop_the_server() {
     });
     server.kill().unwrap();
     server.wait().unwrap();
-    assert!(matches!(created, Some(Ok(true))), "{ready:?} {created:?}");
+    assert_matches!(created, Some(Ok(true)), "{ready:?} {created:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! A member joins: what the others have handled is not delivered again, and nobody waits long for one that is busy.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -180,7 +181,7 @@ async fn who_handles_a_message_for_long_loses_it_to_the_next_owner() {
     assert_eq!(taken.len(), 2, "it is not waited for without end");
     for vgroup in taken {
         let refused = busy.commit_sync(&in_hands[&vgroup]).await.expect_err("it is another's now");
-        assert!(matches!(refused.code(), Code::ConsumerMismatch | Code::VgroupNotAssigned), "{refused}");
+        assert_matches!(refused.code(), Code::ConsumerMismatch | Code::VgroupNotAssigned, "{refused}");
     }
     write(&connection, 1).await;
     wait_for("rows of the second round", || async { seen.lock().keys().any(|v| *v >= TABLES) }).await;

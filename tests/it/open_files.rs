@@ -1,5 +1,7 @@
 //! A server with more files, vgroups or connections than it may have descriptors.
 
+use std::assert_matches;
+
 use crate::support::{PATIENCE, Server, connect, consumer, number, query};
 
 const START_MS: i64 = 1_600_000_000_000;
@@ -68,7 +70,7 @@ async fn the_server_recovers_after_connections_use_up_its_descriptors() {
     crate::support::wait_for("the limit", || async { open() >= 256 }).await;
     let sum = "SELECT SUM(v) FROM d.t";
     let refusal = crate::support::sql_refusal(&connection, sum).await;
-    assert!(matches!(refusal, None | Some(client::Code::Io)), "{refusal:?}");
+    assert_matches!(refusal, None | Some(client::Code::Io));
     drop(idle);
     assert_eq!(number(&connect(&server).await, sum).await, MANY);
     flush_days(&server, 1);

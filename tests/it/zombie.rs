@@ -1,6 +1,7 @@
 //! A consumer that has lost its vgroups and does not know it. It speaks the protocol by hand, so that no
 //! client library keeps it from anything.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use client::{Code, Connection};
@@ -174,7 +175,7 @@ async fn a_consumer_has_one_stream() {
     assert_eq!(end(&mut first).await, Code::Terminated);
     send(&requests, start(vgroup, held, 2, None)).await;
     let event = second.message().await.expect("it goes on").expect("an event").event;
-    assert!(matches!(event, Some(Event::Schema(_) | Event::Message(_))), "{event:?}");
+    assert_matches!(event, Some(Event::Schema(_) | Event::Message(_)));
     // Nor does the end of the first take the place of the second.
     drop((first_requests, first));
     let (_requests, _third) = zombie.consume().await;

@@ -387,6 +387,8 @@ fn cut_at(text: &str, bytes_max: usize) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn set(key: &str, value: &str) -> i32 {
@@ -433,7 +435,7 @@ mod tests {
     #[test]
     fn an_unsupported_feature_can_only_be_switched_off() {
         let refused = ConsumerSettings::default().set("msg.consume.rawdata", "1").unwrap_err();
-        assert!(matches!(refused, ConfigError::NotSupported { .. }), "{refused}");
+        assert_matches!(refused, ConfigError::NotSupported { .. }, "{refused}");
         assert_eq!((refused.number(), set("msg.consume.rawdata", "0")), (-1, 0));
     }
 

@@ -1,5 +1,6 @@
 //! The consumer's state machine on virtual time, without a server.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -585,7 +586,7 @@ fn a_waiting_poll_wakes_when_a_backoff_ends() {
     let mut rig = Rig::reading(settings(), &[2]);
     rig.now = ms(500);
     rig.event(2, Event::Fault(Error::of(Code::InvalidVgroup)));
-    assert!(matches!(rig.state.take(rig.now).unwrap(), Step::Wait { until: Some(at) } if at == ms(600)));
+    assert_matches!(rig.state.take(rig.now).unwrap(), Step::Wait { until: Some(at) } if at == ms(600));
 }
 
 #[test]
@@ -771,7 +772,7 @@ fn a_seek_returns_the_credit_of_dropped_messages() {
     rig.sent.clear();
     rig.state.seek("t", 2, 1).unwrap();
     rig.pump();
-    assert!(matches!(rig.sent[..], [Request::Start { .. }, Request::Credit(4)]), "{:?}", rig.sent);
+    assert_matches!(rig.sent[..], [Request::Start { .. }, Request::Credit(4)], "{:?}", rig.sent);
 }
 
 #[test]

@@ -384,6 +384,8 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use arrow_array::{ArrayRef, TimestampMillisecondArray};
     use model::{Code, ColumnId};
 
@@ -575,10 +577,7 @@ mod tests {
         window.answered(3, Ok(5), NOW);
         window.answered(1, busy(), NOW);
         window.answered(4, Ok(5), NOW);
-        assert!(
-            matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(at)) if (LATER * 3 / 4..=LATER).contains(&at)),
-            "later ones are held too"
-        );
+        assert_matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(at)) if (LATER * 3 / 4..=LATER).contains(&at), "later ones are held too");
         let again = sent(&mut window, LATER);
         assert_eq!(again, [(5, 2, 1), (6, 2, 1), (7, 2, 1)], "the other vgroup's is done");
         for id in 5..=7 {

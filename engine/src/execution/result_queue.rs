@@ -193,6 +193,8 @@ impl<T> Drop for ResultReceiver<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use futures::{FutureExt as _, StreamExt as _};
 
     use super::*;
@@ -276,7 +278,7 @@ mod tests {
         assert!(sender.finish("end").now_or_never().is_none());
         assert!(stream.next().await.is_some_and(|message| message.is_ok()));
         assert!(stream.next().await.is_some_and(|message| message.is_ok()));
-        assert!(matches!(stream.next().now_or_never(), Some(None)), "it waits for whoever puts messages in");
+        assert_matches!(stream.next().now_or_never(), Some(None), "it waits for whoever puts messages in");
         drop(sender);
     }
 

@@ -1,5 +1,6 @@
 //! A DELETE in a transaction block, against a map of rows.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use model::{Code, SqlDialect, Zone};
@@ -84,10 +85,7 @@ async fn a_rollback_restores_every_deleted_row_and_a_commit_none() {
             }
             let (sql, removed) = random_delete(&mut rng, &mut rows);
             let outcome = run(&fixture, &mut block, &sql).await.unwrap();
-            assert!(
-                matches!(outcome, Outcome::Affected(count) if count == removed.len() as u64),
-                "{seed}: {sql}"
-            );
+            assert_matches!(outcome, Outcome::Affected(count) if count == removed.len() as u64, "{seed}: {sql}");
             deleted.push(removed);
         }
         if seed % 4 == 3 {
@@ -141,7 +139,7 @@ async fn a_user_who_cannot_read_still_deletes_and_is_warned() {
     fixture.engine.admit_to_block(&session, &cx, &mut block, "DELETE FROM c").await.unwrap();
     block.attach(&mut session);
     let outcome = fixture.engine.execute(&session, &cx, "DELETE FROM c").await.unwrap();
-    assert!(matches!(outcome, Outcome::Warned { affected: 1, note } if note.contains("only 0 of the 1")));
+    assert_matches!(outcome, Outcome::Warned { affected: 1, note } if note.contains("only 0 of the 1"));
 }
 
 #[tokio::test]
@@ -176,6 +174,6 @@ async fn add_column_if_not_exists_can_be_repeated() {
         run(&fixture, &mut BlockDrops::default(), &format!("{add}; {add}")).await.unwrap();
         assert_eq!(fixture.sql(&format!("DESCRIBE {table}")).await[..3], ["ts", "v", "w"]);
         let again = fixture.try_sql(&fixture.root, &format!("ALTER TABLE {table} ADD COLUMN w INT")).await;
-        assert!(matches!(again.unwrap_err().code(), Code::DuplicateColumn | Code::ColumnExists));
+        assert_matches!(again.unwrap_err().code(), Code::DuplicateColumn | Code::ColumnExists);
     }
 }

@@ -1,5 +1,7 @@
 //! Cached plans of standard SQL over real vnodes.
 
+use std::assert_matches;
+
 use model::{Code, Result, SqlDialect};
 
 use super::{Fixture, PASSWORD, for_60_tables, log_in};
@@ -59,6 +61,6 @@ async fn cached_plans_follow_rows_tags_schemas_and_privileges() {
     f.sql("REVOKE READ ON d.* FROM u").await;
     for sql in [sql, "SELECT sum(v) FROM s WHERE tbname = 'b'"] {
         let code = f.cached(&user, sql).await.unwrap_err().code();
-        assert!(matches!(code, Code::PermissionDenied | Code::DatabaseNotExist), "{code:?}");
+        assert_matches!(code, Code::PermissionDenied | Code::DatabaseNotExist);
     }
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use futures::future::join_all;
 use ingest::points::{LinePrecision, Protocol};
 use model::{Code, Origin, Result, TimeUnit};
@@ -72,7 +74,7 @@ async fn an_invalid_line_in_a_late_chunk_changes_nothing() {
     }
     db.router.take_requests();
     db.lines(&format!("{text}m v=0i,w=1 1")).await.unwrap();
-    assert!(matches!(db.router.take_requests()[0], ("begin_write", 2..)), "expected several chunks");
+    assert_matches!(db.router.take_requests()[0], ("begin_write", 2..), "expected several chunks");
     assert_eq!(db.sql("SELECT SUM(v) FROM m").await, ["200009999"]);
 }
 
@@ -104,7 +106,7 @@ async fn a_request_of_several_chunks_makes_one_schema_change() {
     db.router.take_requests();
     let outcome =
         db.partial_lines(fields.chain(measurements).chain(["one w=1 2".to_owned()]).collect()).await;
-    assert!(matches!(db.router.take_requests()[0], ("begin_write", 4..)), "expected several chunks");
+    assert_matches!(db.router.take_requests()[0], ("begin_write", 4..), "expected several chunks");
     assert_eq!((outcome.written, outcome.rejected, version() - before), (4_116, 105, records));
     let [first] = &outcome.errors[..] else { panic!("{outcome:?}") };
     assert_eq!((first.error.code(), first.text.as_str()), (Code::TooManyColumns, "m f4095=1 4096"));

@@ -4,6 +4,7 @@
 //! A row is owed until a message with it is committed. The last consumer must get every owed row, and may get others.
 //! `SEEDS=n` runs more seeds, and `SEED=n` runs one. A failed test prints its history.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,7 +117,7 @@ impl Visit {
 pub(super) fn check_commit(result: client::Result<()>) {
     if let Err(error) = result {
         println!("  commit: {error}");
-        assert!(matches!(error.code(), Code::VgroupNotAssigned | Code::ConsumerMismatch), "{error}");
+        assert_matches!(error.code(), Code::VgroupNotAssigned | Code::ConsumerMismatch, "{error}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Statements that select or change child tables by their tags.
 
+use std::assert_matches;
+
 use model::{Code, Zone};
 
 use super::Fixture;
@@ -90,7 +92,7 @@ async fn indexes_are_accepted_with_a_note() {
     let cx = f.engine.context(Some("d".into()), Zone::UTC);
     for sql in ["CREATE INDEX i ON m (h)", "CREATE INDEX IF NOT EXISTS d.i ON d.m (g)", "DROP INDEX i"] {
         let outcome = f.engine.execute(&f.root, &cx, sql).await.unwrap();
-        assert!(matches!(outcome, Outcome::Noted(note) if note.contains("first use")), "{sql}");
+        assert_matches!(outcome, Outcome::Noted(note) if note.contains("first use"), "{sql}");
     }
     assert_eq!(code(&f, "CREATE INDEX i ON m (v)").await, Code::InvalidTag);
     assert_eq!(code(&f, "CREATE INDEX i ON c0 (g)").await, Code::StableNotExist);

@@ -1,5 +1,7 @@
 //! MODIFY COLUMN from text to a number, and the note that advises it.
 
+use std::assert_matches;
+
 use model::{Code, SqlDialect, Zone};
 
 use super::no_effect::note;
@@ -26,10 +28,7 @@ async fn numbers_in_text_get_a_note_whose_remedy_works() {
         assert!(note(&f, sql).await.ends_with(REMEDY), "{sql}");
         let cx = f.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
         let outcome = f.engine.execute(&f.root, &cx, sql).await.unwrap();
-        assert!(
-            matches!(outcome, Outcome::Rows(rows) if rows.note.contains(r#"COLUMN "t" DOUBLE"#)),
-            "{sql}"
-        );
+        assert_matches!(outcome, Outcome::Rows(rows) if rows.note.contains(r#"COLUMN "t" DOUBLE"#), "{sql}");
     }
     for sql in ["SELECT t FROM m WHERE t = '9.5'", "SELECT MAX(id) FROM m"] {
         assert_eq!(note(&f, sql).await, "", "{sql}");

@@ -1,5 +1,7 @@
 //! The statements of PostgreSQL's clients.
 
+use std::assert_matches;
+
 use arrow::util::display::array_value_to_string;
 use model::{Code, Result, SqlDialect, Zone};
 use query::binding::{Argument, SqlType};
@@ -73,7 +75,7 @@ async fn writes_take_parameters_casts_and_expressions() {
     assert_eq!(fixture.run_once("DELETE FROM s WHERE ts < $1", &["2024-01-02 +01"]).await.unwrap(), "0");
     let literal = "DELETE FROM b WHERE ts = '2024-01-02T00:00:00+00:00'::timestamptz";
     let deleted = fixture.engine.execute(&fixture.root, &fixture.postgres(), literal).await.unwrap();
-    assert!(matches!(deleted, Outcome::Affected(1)));
+    assert_matches!(deleted, Outcome::Affected(1));
 
     fixture.sql("CREATE DATABASE fine PRECISION 'us' KEEP 36500").await;
     fixture.sql("CREATE TABLE fine.t (ts TIMESTAMP, v INT)").await;

@@ -1,5 +1,7 @@
 //! Tests of the coordinator's invariants, timeouts and rebalancing. Time is virtual: each tick is a call.
 
+use std::assert_matches;
+
 use model::{ClusterLevel, Code, ConsumerId, Epoch, Version, VgroupId};
 
 use super::world::World;
@@ -651,7 +653,7 @@ fn vgroups_move_to_members_with_the_privilege() {
     world.drive();
     assert_eq!(counts(&world, &[1, 2, 3]), [2, 1, 1]);
     let events = world.run(grant(false)).unwrap();
-    assert!(matches!(events[..], [Event::Users]));
+    assert_matches!(events[..], [Event::Users]);
     world.drive();
     assert_eq!(counts(&world, &[1, 2, 3]), [4, 0, 0]);
     let key = world.key("g", "t");

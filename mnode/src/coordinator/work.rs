@@ -104,6 +104,8 @@ impl Coordinator {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::coordinator::world::World;
     use crate::spec::DropGroupSpec;
@@ -128,8 +130,9 @@ mod tests {
         world.plan();
         let work = |world: &World| world.coordinator.work(&world.state);
         for _ in 0..3 {
-            assert!(
-                matches!(&work(&world)[..], [Work::Intent { removes: Some(_), .. }]),
+            assert_matches!(
+                &work(&world)[..],
+                [Work::Intent { removes: Some(_), .. }],
                 "however long it takes"
             );
             world.coordinator.tick(&world.state);

@@ -141,6 +141,8 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::state::cluster_tests::database_spec;
     use crate::state::{ROOT, Snapshot};
@@ -186,7 +188,7 @@ mod tests {
         let snapshot = Snapshot { checkpoint: raft::Checkpoint::default(), state };
         let mut state = Snapshot::decode(&snapshot.encode()).unwrap().state;
         let events = apply(&mut state, &attempt(id, 1, drop_user("ann"))).unwrap();
-        assert!(matches!(events[..], [Event::Repeated { is_unchanged: true, intent: None }]), "{events:?}");
+        assert_matches!(events[..], [Event::Repeated { is_unchanged: true, intent: None }], "{events:?}");
         assert!(state.user("ann").is_ok());
     }
 

@@ -1,6 +1,7 @@
 //! Commands against the state, without anything around it: codes in their order, numbers never used again, one log one
 //! state.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use model::{
@@ -142,7 +143,7 @@ fn databases_and_their_codes() {
     let options = DatabaseOptions::default();
     let again = DatabaseSpec { name: "d".into(), if_not_exists: true, options };
     let events = db.run(Command::CreateDatabase { by: by(), spec: again, replicas: Vec::new() }).unwrap();
-    assert!(matches!(events[..], [Event::Unchanged]));
+    assert_matches!(events[..], [Event::Unchanged]);
 
     let change = |changes| Command::AlterDatabase { by: by(), name: "d".into(), changes };
     assert_eq!(db.fails(change(vec![DatabaseChange::WalLevel(1)])), Code::OptionsNotChanged);
@@ -217,7 +218,7 @@ fn stable_definitions_and_their_codes() {
     }
     db.run(create(&|s| s.tags[0].data_type = DataType::Varchar(16_382))).unwrap();
     assert_eq!(db.fails(create(&|_| ())), Code::StableExists);
-    assert!(matches!(db.run(create(&|s| s.if_not_exists = true)).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(create(&|s| s.if_not_exists = true)).unwrap()[..], [Event::Unchanged]);
     assert_eq!(db.fails(create(&|s| s.name = "n".into())), Code::SingleStableMode);
 }
 
@@ -316,9 +317,9 @@ fn topics_are_checked_in_the_order_of_the_specification() {
     assert_eq!(db.fails(Command::CreateTopic { by: by(), spec }), Code::TopicOptionInvalid);
     let mut spec = topic_spec("t", TopicKind::Database);
     spec.if_not_exists = true;
-    assert!(matches!(db.run(Command::CreateTopic { by: by(), spec }).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(Command::CreateTopic { by: by(), spec }).unwrap()[..], [Event::Unchanged]);
     assert_eq!(db.fails(drop_topic("x", false)), Code::TopicNotExist);
-    assert!(matches!(db.run(drop_topic("x", true)).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(drop_topic("x", true)).unwrap()[..], [Event::Unchanged]);
     // Literal names: case and colons count.
     db.run(create_topic("T :x", query())).unwrap();
     assert!(db.state.catalog().topic("T :x").is_ok());
@@ -344,7 +345,7 @@ fn reload_keeps_identity_and_raises_the_definition() {
     assert_eq!(db.fails(reload("s", false, "d")), Code::TopicOptionInvalid);
     assert_eq!(db.fails(reload("q", false, "e")), Code::TopicOptionInvalid);
     assert_eq!(db.fails(reload("x", false, "d")), Code::TopicNotExist);
-    assert!(matches!(db.run(reload("x", true, "d")).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(reload("x", true, "d")).unwrap()[..], [Event::Unchanged]);
     let before = db.state.catalog().topic("q").unwrap().clone();
     db.run(reload("q", false, "d")).unwrap();
     let after = db.state.catalog().topic("q").unwrap();
@@ -363,7 +364,7 @@ fn drop_stable_minds_stable_topics_only() {
     db.run(drop_topic("s", false)).unwrap();
     db.run(drop(false)).unwrap();
     assert_eq!(db.fails(drop(false)), Code::StableNotExist);
-    assert!(matches!(db.run(drop(true)).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(drop(true)).unwrap()[..], [Event::Unchanged]);
 }
 
 #[test]
@@ -405,7 +406,7 @@ fn undoing_a_create_leaves_nothing() {
         let id = intent.id;
         db.log(Command::UndoIntent { id }).unwrap();
         let events = db.log(Command::FinishIntent { id }).unwrap();
-        assert!(matches!(events[..], [Event::IntentDone { undone: true, .. }]));
+        assert_matches!(events[..], [Event::IntentDone { undone: true, .. }]);
         assert_eq!(*db.state.catalog(), catalog);
         db.run(command).unwrap();
     }
@@ -516,7 +517,7 @@ fn what_is_not_seen_answers_as_what_is_not_there() {
         assert_eq!(db.fails(there), db.fails(not_there));
     }
     for dropped in [database("d", true), topic("t", true), group("t", true)] {
-        assert!(matches!(db.run(dropped).unwrap()[..], [Event::Unchanged]));
+        assert_matches!(db.run(dropped).unwrap()[..], [Event::Unchanged]);
     }
     assert!(
         db.state.catalog().database("d").is_ok() && db.state.catalog().topic("t").is_ok(),
@@ -580,7 +581,7 @@ fn users_and_their_codes() {
     let drop = |name: &str, if_exists| Command::DropUser { by: by(), name: name.into(), if_exists };
     assert_eq!(db.fails(drop("root", false)), Code::InvalidOperation);
     assert_eq!(db.fails(drop("nope", false)), Code::UserNotExist);
-    assert!(matches!(db.run(drop("nope", true)).unwrap()[..], [Event::Unchanged]));
+    assert_matches!(db.run(drop("nope", true)).unwrap()[..], [Event::Unchanged]);
     let alter = |by: &str, name: &str, hash: Option<&str>, enable| Command::AlterUser {
         by: by.into(),
         name: name.into(),
@@ -618,7 +619,7 @@ fn a_command_that_came_too_late_is_refused_when_applied() {
     db.run(create_database("d", |_| ())).unwrap();
     let before = db.state.clone();
     let events = db.state.apply(Version(99), &create_database("d", |_| ()), NOW);
-    assert!(matches!(&events[..], [Event::Refused(e)] if e.code() == Code::DatabaseExists));
+    assert_matches!(&events[..], [Event::Refused(e)] if e.code() == Code::DatabaseExists);
     assert_eq!(db.state.applied(), Version(99));
     db.state.applied = before.applied;
     assert_eq!(db.state, before);

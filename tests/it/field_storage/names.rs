@@ -1,5 +1,6 @@
 //! Names of tables on every way in.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use client::{Code, TimeUnit, Value};
@@ -120,7 +121,7 @@ async fn measurements_are_names_as_they_stand() {
     }
     let line = format!("{},g=x v=1i64 1700000000000", "n".repeat(513));
     let error = connection.write_lines(&line, TimeUnit::Millisecond).await.expect_err("too long");
-    assert!(matches!(error.code(), Code::InvalidIdentifier | Code::TableNameTooLong), "{error}");
+    assert_matches!(error.code(), Code::InvalidIdentifier | Code::TableNameTooLong, "{error}");
     let shown: BTreeSet<String> = column(&connection, "SHOW d.STABLES").await.into_iter().collect();
     assert_eq!(shown, BTreeSet::from(named));
     for name in shown {

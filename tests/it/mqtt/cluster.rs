@@ -1,5 +1,6 @@
 //! MQTT clients on different nodes of a cluster.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::Version::V5;
@@ -271,11 +272,11 @@ async fn subscribers_get_the_messages_of_a_short_partition_and_are_closed_after_
     let mut sent = 0;
     while sent < 100 || dropped() == 0.0 {
         (0..50).for_each(|_| _ = publisher.send_publish(&bulk));
-        (0..50).for_each(|_| assert!(matches!(publisher.next(), Reply::Puback { .. })));
+        (0..50).for_each(|_| assert_matches!(publisher.next(), Reply::Puback { .. }));
         sent += 50;
     }
     cluster.resume(3);
-    assert!(matches!(behind.next(), Reply::Disconnect(_)));
+    assert_matches!(behind.next(), Reply::Disconnect(_));
     // A message can grow too old for the relay while it waits behind the rest.
     wait_for("messages arrive again", || {
         assert_eq!(publisher.publish("last", "goes on"), Some(0));

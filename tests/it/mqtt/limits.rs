@@ -1,5 +1,6 @@
 //! The listener at its limits: a full disk, slow subscribers, many connections and the configured maxima.
 
+use std::assert_matches;
 use std::time::Instant;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -32,7 +33,7 @@ fn a_full_disk_fails_publishes_until_there_is_room() {
     server.limit_file_bytes_now(Some(0));
     // A client would drop the message after a PUBACK, whatever its code.
     v5.send_publish(&Publish::new("a", "refused"));
-    assert!(matches!(v5.next(), Reply::Disconnect(0x83)));
+    assert_matches!(v5.next(), Reply::Disconnect(0x83));
     // The device learns the code, and only the log names the file.
     let (number, _) = v5.reason.strip_prefix("error[0x").unwrap().split_once(']').unwrap();
     let code = model::Code::from_number(u16::from_str_radix(number, 16).unwrap()).unwrap();
@@ -73,7 +74,7 @@ fn subscribers_that_stop_reading_do_not_hold_up_1000_publishers() {
             publisher.send_publish(&Publish::new(&format!("t/{}", n % 10), [b'x'; 4_000]));
         }
         for publisher in &mut publishers {
-            assert!(matches!(publisher.next(), Reply::Puback { code: 0, .. }));
+            assert_matches!(publisher.next(), Reply::Puback { code: 0, .. });
         }
         sent += 1_000;
         metric(&server, r#"mqtt_closed_connections_total{reason="limit"}"#) == 1.0

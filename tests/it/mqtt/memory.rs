@@ -1,5 +1,6 @@
 //! The node's memory for clients, under unfinished packets, slow subscribers and resuming sessions.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -85,7 +86,7 @@ fn clients_share_one_budget_and_stalled_ones_make_room() {
     let packet = paused.publish_packet(&Publish::new("a", vec![9; 40_000]), 1);
     paused.send_connect(&Login { keep_alive_sec: 1, ..Login::root() });
     paused.send(&packet);
-    assert!(matches!(paused.next(), Reply::Connack { code: 0, .. }));
+    assert_matches!(paused.next(), Reply::Connack { code: 0, .. });
     assert_eq!(paused.next(), Reply::Puback { id: 1, code: 0 });
     let lengths = [(); 6].map(|()| resumed.receive().payload.len());
     assert_eq!(lengths, [200_000, 200_000, 200_000, 200_000, 5, 40_000]);

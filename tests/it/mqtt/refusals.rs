@@ -1,5 +1,6 @@
 //! The log says why a connection was refused.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Read, Write};
 
 use super::Version::V5;
@@ -79,7 +80,7 @@ fn the_timeout_covers_each_step() {
         });
         for mut socket in sockets {
             let ended = socket.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
-            assert!(matches!(ended, Ok(0) | Err(ErrorKind::ConnectionReset)), "{ended:?}");
+            assert_matches!(ended, Ok(0) | Err(ErrorKind::ConnectionReset));
         }
         stalled.iter().all(|(_, _, step)| {
             lines(&secured.server, &format!("timed out waiting for {step}: connect_timeout_ms=1000")) > 0

@@ -1,5 +1,7 @@
 //! The retained messages of a SUBSCRIBE in a persistent session.
 
+use std::assert_matches;
+
 use mqtt_protocol_core::mqtt::packet::{Property, ReceiveMaximum, SubscriptionIdentifier};
 
 use super::Version::V5;
@@ -119,7 +121,7 @@ fn a_publish_during_subscribe_is_the_last_value_after_a_lost_connection() {
         let mut client = connect(&server, V5, &login, false);
         publisher.send_publish(&retained(&topic, "new"));
         assert_eq!(client.subscribe(&topic, 1), 1);
-        assert!(matches!(publisher.next(), Reply::Puback { code: 0, .. }));
+        assert_matches!(publisher.next(), Reply::Puback { code: 0, .. });
         drop(client);
 
         assert_eq!(publisher.publish(&topic, "end"), Some(0));

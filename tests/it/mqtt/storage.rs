@@ -1,5 +1,6 @@
 //! The store behind the listener: durability, a full queue and the limit on topics.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use super::Version::{V5, V311};
@@ -34,7 +35,7 @@ fn acknowledged_messages_are_fsynced_and_survive_a_kill_at_wal_level_2() {
         assert!(metric(&server, "wal_fsync_duration_seconds_count") >= fsyncs + 50.0, "{topic}");
 
         (50..900).for_each(|n| _ = client.send_publish(&Publish::new(topic, payload(n))));
-        (50..100).for_each(|_| assert!(matches!(client.next(), Reply::Puback { code: 0, .. })));
+        (50..100).for_each(|_| assert_matches!(client.next(), Reply::Puback { code: 0, .. }));
         server.kill();
         let late = std::iter::repeat_with(|| client.next());
         let acknowledged =

@@ -1,5 +1,7 @@
 //! The device API: telemetry becomes rows, and attributes become tags.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use super::Version::{V5, V311};
@@ -178,7 +180,7 @@ fn no_payload_is_refused_or_closes_the_connection() {
                 String::from_utf8_lossy(payload)
             );
             client.send_publish(&Publish { qos: 2, ..Publish::new(TELEMETRY, payload) });
-            assert!(matches!(client.next(), Reply::Pubrec { code: 0, .. }));
+            assert_matches!(client.next(), Reply::Pubrec { code: 0, .. });
         }
         client.ping();
     }

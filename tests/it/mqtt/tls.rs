@@ -1,5 +1,6 @@
 //! How the MQTT ports are configured and secured.
 
+use std::assert_matches;
 use std::net::TcpListener;
 
 use super::Version::{V5, V311};
@@ -86,7 +87,7 @@ fn connections_leave_descriptors_for_the_storage() {
     let mut clients = Vec::from_iter((0..128).map(|_| connect().unwrap()));
     let mut refused = Client::open(server.mqtt_address(), V311);
     refused.send(BARE_CONNECT);
-    assert!(matches!(refused.next(), Reply::Closed | Reply::Connack { code: 3, .. }));
+    assert_matches!(refused.next(), Reply::Closed | Reply::Connack { code: 3, .. });
     assert_eq!(clients[0].publish("a", "is stored"), Some(0));
     server.await_log("lowers executor.mqtt.max_connections");
 }

@@ -1,5 +1,6 @@
 //! Methods by everybody, without a client library; each method of the contract has its check here.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::future::Future;
 
@@ -320,7 +321,7 @@ async fn everybody_may_call_what_the_table_says() {
         if method.starts_with("Subscription.Commit") {
             // Others have joined root's group meanwhile and may have its vgroup.
             assert_eq!(got[..6], codes[..6], "{method}");
-            assert!(matches!(got[6], 0 | 0x4001), "{:#06x}", got[6]);
+            assert_matches!(got[6], 0 | 0x4001, "{:#06x}", got[6]);
         } else {
             assert_eq!(got, *codes, "{method} for {ROLES:?}");
         }

@@ -1,5 +1,6 @@
 //! The two kinds of broker behind one interface.
 
+use std::assert_matches;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ impl Broker for Mosquitto {
             for payload in chunk {
                 client.send_publish(&Publish::new(topic, payload));
             }
-            chunk.iter().for_each(|_| assert!(matches!(client.next(), Reply::Puback { .. })));
+            chunk.iter().for_each(|_| assert_matches!(client.next(), Reply::Puback { .. }));
         }
     }
 }

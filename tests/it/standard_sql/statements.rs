@@ -1,5 +1,7 @@
 //! Standard queries in topics, INSERT, SHOW QUERIES and clusters, and their limits.
 
+use std::assert_matches;
+
 use client::{Code, Connection, SqlDialect};
 
 use super::{error, line, lines, outcome, start};
@@ -78,7 +80,7 @@ async fn excess_length_and_depth_are_refused() {
         format!("SELECT 1{}", " UNION SELECT 1".repeat(50_000)),
     ] {
         let error = error(&connection, &deep).await;
-        assert!(matches!(error.code(), Code::Syntax | Code::NotSupported), "{error}");
+        assert_matches!(error.code(), Code::Syntax | Code::NotSupported, "{error}");
     }
     assert_eq!(lines(&connection, "SELECT count(*) FROM d.m").await, ["4"]);
 }

@@ -159,6 +159,7 @@ fn join(batches: &[RecordBatch]) -> Result<Values> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use arrow_array::{ArrayRef, StringArray};
@@ -176,17 +177,19 @@ mod tests {
         let options = ReadOptions { batch_meta: true, min_poll_rows: u64::MAX, ..ReadOptions::default() };
         let event = || TopicOutput::Events(vec!["{}".into()]);
         let mut builder = BatchBuilder::default();
-        assert!(
-            matches!(builder.add(options, Version(1), TopicOutput::RowsSkipped), Added::More),
+        assert_matches!(
+            builder.add(options, Version(1), TopicOutput::RowsSkipped),
+            Added::More,
             "nothing to end"
         );
-        assert!(matches!(builder.add(options, Version(2), event()), Added::More));
-        assert!(matches!(builder.add(options, Version(3), event()), Added::More));
-        assert!(
-            matches!(builder.add(options, Version(4), write(8)), Added::Deferred),
+        assert_matches!(builder.add(options, Version(2), event()), Added::More);
+        assert_matches!(builder.add(options, Version(3), event()), Added::More);
+        assert_matches!(
+            builder.add(options, Version(4), write(8)),
+            Added::Deferred,
             "rows start a new batch"
         );
-        assert!(matches!(builder.add(options, Version(4), TopicOutput::RowsSkipped), Added::Full));
+        assert_matches!(builder.add(options, Version(4), TopicOutput::RowsSkipped), Added::Full);
         assert_eq!(builder.records.iter().map(|run| run.version.0).collect::<Vec<_>>(), [2, 3]);
     }
 
@@ -194,7 +197,7 @@ mod tests {
     fn a_batch_is_full_at_the_byte_limit() {
         let options = ReadOptions { min_poll_rows: u64::MAX, ..ReadOptions::default() };
         let mut builder = BatchBuilder::default();
-        assert!(matches!(builder.add(options, Version(1), write(BYTES_MAX / 2)), Added::More));
-        assert!(matches!(builder.add(options, Version(2), write(BYTES_MAX / 2)), Added::Full));
+        assert_matches!(builder.add(options, Version(1), write(BYTES_MAX / 2)), Added::More);
+        assert_matches!(builder.add(options, Version(2), write(BYTES_MAX / 2)), Added::Full);
     }
 }

@@ -1,5 +1,6 @@
 //! WAL_UNREAD_PERIOD keeps what a group has not read. `holds_model` mixes these cases.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Clock as _, DnodeId, UnreadHold, Version, WalHolder};
@@ -271,7 +272,7 @@ async fn messages_that_the_reader_excludes_are_neither_held_nor_a_gap() {
     let mut reader = vnode.subscribe(request).await.unwrap();
     let replicated = WriteRequest { replicated: true, ..rows(&[("a", 1, 1)], Some(1)) };
     let written = vnode.write(replicated).await.unwrap().version;
-    assert!(matches!(reader.read(i64::MAX).unwrap(), Read::CaughtUp(_)));
+    assert_matches!(reader.read(i64::MAX).unwrap(), Read::CaughtUp(_));
     drop(reader);
     write_aged(&vnode, &time, [-1]).await;
     assert!(vnode.positions().retained > written);

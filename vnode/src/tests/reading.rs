@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::{Code, ColumnDef, SchemaVersion, Version};
 
 use super::*;
@@ -32,7 +34,7 @@ async fn a_database_topic_shows_each_table_by_itself() {
     assert!(Arc::ptr_eq(&batch.blocks[1].schema, &batch.blocks[2].schema));
     assert_eq!((batch.kind, batch.json.as_str(), batch.skipped), (BatchKind::Data, "", None));
     assert_eq!((batch.next, reader.position()), (vnode.positions().end(), batch.next));
-    assert!(matches!(reader.read(i64::MAX).unwrap(), Read::CaughtUp(_)));
+    assert_matches!(reader.read(i64::MAX).unwrap(), Read::CaughtUp(_));
     vnode.close().await.unwrap();
 }
 
@@ -61,7 +63,7 @@ async fn a_deadline_ends_a_look_that_found_nothing() {
     with_topic(&vnode, TopicKind::Database, TopicMeta::Without).await;
     let mut reader = subscribe(&vnode, OffsetReset::Earliest).await;
     let before = reader.position();
-    assert!(matches!(reader.read(0).unwrap(), Read::Timeout(range) if range.position > before));
+    assert_matches!(reader.read(0).unwrap(), Read::Timeout(range) if range.position > before);
     assert!(reader.position() > before, "the position has advanced");
     vnode.close().await.unwrap();
 }
@@ -420,7 +422,7 @@ async fn a_gap_is_told_with_the_batch_behind_it() {
     let Read::Batch(batch) = late.read(i64::MAX).unwrap() else { panic!("the gap") };
     assert_eq!((batch.blocks.len(), batch.next), (0, log.end()));
     assert_eq!(batch.skipped, Some((Version(0), log.end())));
-    assert!(matches!(late.read(i64::MAX).unwrap(), Read::CaughtUp(_)), "once");
+    assert_matches!(late.read(i64::MAX).unwrap(), Read::CaughtUp(_), "once");
     vnode.close().await.unwrap();
 }
 

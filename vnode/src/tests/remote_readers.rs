@@ -1,5 +1,7 @@
 //! The readers of a vnode that are not queries, on remote files and while the cold store fails.
 
+use std::assert_matches;
+
 use model::Code;
 use store::cold::{ColdTier, MemoryStore, StoreFault, TierOptions};
 
@@ -43,7 +45,7 @@ async fn snapshots_digests_and_deletes_report_a_fault_and_continue_after_it() {
     let mut reader = vnode.subscribe(request).await.unwrap();
     let failed = loop {
         match reader.next_read(i64::MAX).await {
-            Ok(read) => assert!(matches!(read, Read::Timeout(_))),
+            Ok(read) => assert_matches!(read, Read::Timeout(_)),
             Err(error) => break error,
         }
     };

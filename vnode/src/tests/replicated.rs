@@ -1,5 +1,7 @@
 //! Three replicas: followers, changes of leader, snapshots and splits.
 
+use std::assert_matches;
+
 use model::{Code, Version};
 
 use super::cluster::{Cluster, NODES, eventually};
@@ -86,7 +88,7 @@ async fn a_deposed_leader_answers_nothing_and_forgets_its_proposals() {
     assert_eq!(stale.await.unwrap().unwrap_err().code(), Code::NotLeader, "table b exists by now");
     for write in lost {
         let code = write.finish().await.unwrap_err().code();
-        assert!(matches!(code, Code::NotLeader | Code::OutcomeUnknown), "{code:?}");
+        assert_matches!(code, Code::NotLeader | Code::OutcomeUnknown);
     }
     assert_eq!(parked.await.unwrap(), Code::NotLeader);
 

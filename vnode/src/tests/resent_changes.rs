@@ -1,5 +1,7 @@
 //! A DELETE or table DDL that is sent again with the same id is applied once.
 
+use std::assert_matches;
+
 use model::{Code, Version};
 
 use super::cluster::{Cluster, eventually};
@@ -91,7 +93,7 @@ async fn a_resend_of_set_tag_keeps_the_newer_value() {
             .unwrap();
     }
     let table = vnode.table("a").unwrap();
-    assert!(matches!(&table.kind, model::TableKind::Child { tags, .. } if tags[0] == Value::Int(6)));
+    assert_matches!(&table.kind, model::TableKind::Child { tags, .. } if tags[0] == Value::Int(6));
     vnode.close().await.unwrap();
 }
 

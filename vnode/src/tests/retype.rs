@@ -1,5 +1,7 @@
 //! Changes of a column's type: readers and writers from before the change, and the check of the stored values.
 
+use std::assert_matches;
+
 use arrow_array::{Float64Array, Int64Array};
 use model::{Code, DOUBLE_INTEGER_MAX, TypeCheck};
 
@@ -191,10 +193,7 @@ async fn a_large_integer_that_races_with_the_change_is_never_rounded() {
         };
         let (changed, written) = tokio::join!(vnode.alter_table(&name, change), late_write);
         let codes = (code(changed), code(written));
-        assert!(
-            matches!(codes, (Some(Code::LossyTypeChange), None) | (None, Some(Code::TypeChanged))),
-            "{codes:?}"
-        );
+        assert_matches!(codes, (Some(Code::LossyTypeChange), None) | (None, Some(Code::TypeChanged)));
     }
     vnode.close().await.unwrap();
 }

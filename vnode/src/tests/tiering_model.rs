@@ -1,5 +1,6 @@
 //! Checks a vnode with remote files against a map of its rows.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use model::Code;
@@ -127,7 +128,7 @@ impl World {
         let fault = FAULTS[self.chance.random_range(0..FAULTS.len())];
         self.site.store.set_fault(Some(fault));
         if let Err(error) = vnode.migrate(direction).await {
-            assert!(matches!(error.code(), Code::ColdStoreUnavailable | Code::ColdObjectLost), "{error}");
+            assert_matches!(error.code(), Code::ColdStoreUnavailable | Code::ColdObjectLost, "{error}");
         }
         self.site.store.set_fault(None);
         vnode.check_objects(false).await.unwrap();

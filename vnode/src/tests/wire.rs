@@ -1,5 +1,7 @@
 //! Requests and responses between dnodes.
 
+use std::assert_matches;
+
 use super::*;
 
 #[tokio::test]
@@ -31,7 +33,7 @@ async fn writes_and_reads_survive_encoding_and_malformed_ones_are_refused() {
         assert_eq!(received.columns().unwrap(), sent.columns().unwrap());
     }
     let caught_up = Read::decode(reader.read(i64::MAX).unwrap().encode().unwrap());
-    assert!(matches!(caught_up, Ok(Read::CaughtUp(range)) if range == sent.range));
+    assert_matches!(caught_up, Ok(Read::CaughtUp(range)) if range == sent.range);
 
     let mut cut = sent.clone();
     let tables = &mut cut.blocks[0].tables;

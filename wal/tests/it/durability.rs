@@ -1,5 +1,7 @@
 //! When records become durable, and what happens after I/O errors.
 
+use std::assert_matches;
+
 use wal::{Version, WalError};
 use wal_sim::{Op, SimDisk, SimFault};
 
@@ -106,7 +108,7 @@ fn failed_sync_makes_the_log_read_only_until_healed() {
             wal.append(Version(version), &[with_schema(record(body(version)), 3, 1)], 0).unwrap();
         }
         disk.fail_nth(Op::Sync, 0, EIO);
-        assert!(matches!(wal.sync().unwrap_err(), WalError::Io { .. }));
+        assert_matches!(wal.sync().unwrap_err(), WalError::Io { .. });
         assert!(wal.is_poisoned());
         assert_eq!(wal.durable_next(), Version(5));
         for refused in [
@@ -115,7 +117,7 @@ fn failed_sync_makes_the_log_read_only_until_healed() {
             wal.roll(0),
             wal.cut_from(Version(3), 0),
         ] {
-            assert!(matches!(refused.unwrap_err(), WalError::Poisoned { .. }));
+            assert_matches!(refused.unwrap_err(), WalError::Poisoned { .. });
         }
         assert_holds(&wal, 0, 9); // still readable
         let healed = seed % 2 == 0;

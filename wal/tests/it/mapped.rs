@@ -1,5 +1,6 @@
 //! Mapped reads on a real file system. Needs Linux 5.14 or later.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
@@ -120,7 +121,7 @@ fn mapped_records_survive_retention_and_descriptor_eviction() {
     for version in 1..200 {
         assert_eq!(slow.next().unwrap().unwrap().body, body(version));
     }
-    assert!(matches!(slow.next(), Err(WalError::Purged { .. })));
+    assert_matches!(slow.next(), Err(WalError::Purged { .. }));
     drop(held);
     assert_eq!(mappings(&dir), 0, "the disk space is free");
 }

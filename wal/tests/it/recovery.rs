@@ -1,5 +1,7 @@
 //! Recovery after a crash.
 
+use std::assert_matches;
+
 use wal::{Fault, Ignored, Version, WalError};
 use wal_sim::{Op, SimDisk};
 
@@ -147,19 +149,13 @@ fn damage_in_a_closed_segment_fails_open_or_the_first_read() {
     let (disk, second) = log();
     wal::Disk::remove(&disk, &second).unwrap();
     let refused = open_with(&disk, small()).unwrap_err();
-    assert!(
-        matches!(&refused, WalError::Damaged(d) if d.what == Fault::Missing && d.file == second),
-        "{refused}"
-    );
+    assert_matches!(&refused, WalError::Damaged(d) if d.what == Fault::Missing && d.file == second, "{refused}");
     // A corrupt body is detected when it is read.
     let (disk, second) = log();
     disk.damage(&second, |bytes| bytes[128 + 64 + 3] ^= 1);
     let (wal, _) = open(&disk);
     let error = read_all(&wal).unwrap_err();
-    assert!(
-        matches!(&error, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc),
-        "{error}"
-    );
+    assert_matches!(&error, WalError::Damaged(d) if d.file == second && d.what == Fault::BodyCrc, "{error}");
     assert!(wal::verify(&sim(&disk), dir()).unwrap()[1].state.is_bad());
 }
 
@@ -208,7 +204,7 @@ fn a_newer_format_is_refused() {
     let (disk, _) = one_segment(2);
     disk.damage(&segment(0), |bytes| (bytes[8], bytes[100]) = (3, 1));
     let refused = open_with(&disk, small()).unwrap_err();
-    assert!(matches!(refused, WalError::NewerFormat { found: 3, known: 2, .. }));
+    assert_matches!(refused, WalError::NewerFormat { found: 3, known: 2, .. });
     assert!(refused.to_string().contains("newer format"), "{refused}");
 }
 
@@ -222,11 +218,11 @@ fn an_io_error_is_neither_damage_nor_the_end() {
             drop(wal);
             disk.fail_nth(op, nth, wal_sim::SimFault::Errno(5));
             match open_with(&disk, small()) {
-                Err(e) => assert!(matches!(e, WalError::Io { .. }), "{e}"),
+                Err(e) => assert_matches!(e, WalError::Io { .. }, "{e}"),
                 Ok((wal, report)) => {
                     assert_eq!((report.torn, wal.next_version()), (None, Version(30)));
                     match read_all(&wal) {
-                        Err(e) => assert!(matches!(e, WalError::Io { .. }), "{e}"),
+                        Err(e) => assert_matches!(e, WalError::Io { .. }, "{e}"),
                         Ok(records) => assert_eq!(records.len(), 30),
                     }
                 }

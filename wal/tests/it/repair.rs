@@ -1,6 +1,7 @@
 //! After the repair of any damage, the log opens and holds only intact records, in order and without gaps. Everything
 //! that was discarded is reported and preserved in `.damaged` files.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -248,7 +249,7 @@ fn discarded_records_are_reported_exactly() {
     );
     let Why::Damaged(damage) = &repair.given_up[0].why else { panic!("{repair:?}") };
     assert_eq!((damage.offset, damage.version, damage.what), (end, Version(14), Fault::HeaderCrc));
-    assert!(matches!(repair.given_up[1].why, Why::CutOff));
+    assert_matches!(repair.given_up[1].why, Why::CutOff);
     assert_eq!((repair.first, repair.next), (Version(4), Version(14)));
 
     // An earlier repair's files are not overwritten.
@@ -320,9 +321,9 @@ fn errors_other_than_damage_are_not_repaired() {
     let disk = on_disk(&log());
     disk.damage(&segment(8), |bytes| (bytes[8], bytes[100]) = (9, 1));
     let refused = plan(&sim(&disk), dir(), Version::default()).unwrap_err();
-    assert!(matches!(refused, WalError::NewerFormat { found: 9, .. }), "{refused}");
+    assert_matches!(refused, WalError::NewerFormat { found: 9, .. }, "{refused}");
     let disk = on_disk(&log());
     disk.fail_nth(Op::Read, 5, SimFault::Errno(5));
     let refused = plan(&sim(&disk), dir(), Version::default()).unwrap_err();
-    assert!(matches!(refused, WalError::Io { .. }), "{refused}");
+    assert_matches!(refused, WalError::Io { .. }, "{refused}");
 }

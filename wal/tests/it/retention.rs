@@ -1,5 +1,7 @@
 //! Deletion of old segments. The expiry rule has unit tests in `src/retention.rs`.
 
+use std::assert_matches;
+
 use wal::{Retention, Version};
 use wal_sim::SimDisk;
 
@@ -57,7 +59,7 @@ fn a_reader_in_a_deleted_segment_finishes_it() {
         assert_eq!(reader.next().unwrap().unwrap().version, Version(version));
     }
     let gone = reader.next().unwrap_err();
-    assert!(matches!(gone, wal::WalError::Purged { version: Version(10), first: Version(40) }), "{gone}");
+    assert_matches!(gone, wal::WalError::Purged { version: Version(10), first: Version(40) }, "{gone}");
     reader.seek(Version(40));
     assert_eq!(reader.next().unwrap().unwrap().version, Version(40));
 }
@@ -202,7 +204,7 @@ fn lagging_reader_does_not_block_retention_and_learns_of_the_gap() {
     };
     assert_eq!(read, 10);
     let first = log.wal.first_version();
-    assert!(matches!(gap, wal::WalError::Purged { version: Version(10), first: f } if f == first), "{gap}");
+    assert_matches!(gap, wal::WalError::Purged { version: Version(10), first: f } if f == first, "{gap}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Appended records are read back unchanged by every way of reading.
 
+use std::assert_matches;
+
 use wal::{Kind, LastRecord, NewRecord, SchemaKey, StdDisk, Version, Wal, WalError};
 use wal_sim::{Op, SimDisk};
 
@@ -15,7 +17,7 @@ fn the_first_append_chooses_the_version() {
         assert_holds(&wal, first, first + 3);
         assert_eq!(wal.first_version(), Version(first));
         let gap = wal.append(Version(first + 4), &[record("x")], 0).unwrap_err();
-        assert!(matches!(gap, WalError::Gap { expected, .. } if expected == Version(first + 3)), "{gap}");
+        assert_matches!(gap, WalError::Gap { expected, .. } if expected == Version(first + 3), "{gap}");
     }
 }
 
@@ -106,7 +108,7 @@ fn seek_finds_every_version_across_segments() {
         }
         assert!(wal.handle().get(Version(200)).unwrap().is_none());
         let purged = wal.handle().get(Version(9)).unwrap_err();
-        assert!(matches!(purged, WalError::Purged { first: Version(10), .. }), "{purged}");
+        assert_matches!(purged, WalError::Purged { first: Version(10), .. }, "{purged}");
         for path in segments(&disk) {
             disk.put(&path.with_extension("idx"), b"");
         }
@@ -137,7 +139,7 @@ fn times_never_decrease_and_can_be_looked_up() {
         wal.append(Version(version), &[at(version as i64 / 3 * 10)], 0).unwrap();
     }
     let falls = wal.append(Version(100), &[at(1000), at(999)], 0).unwrap_err();
-    assert!(matches!(falls, WalError::TimeFalls { version: Version(101), .. }), "{falls}");
+    assert_matches!(falls, WalError::TimeFalls { version: Version(101), .. }, "{falls}");
     for (time_ns, version) in [(-5, 0), (0, 0), (1, 3), (10, 3), (11, 6), (320, 96), (330, 99), (331, 100)] {
         assert_eq!(wal.handle().version_at_time(time_ns).unwrap(), Version(version), "time {time_ns}");
     }
@@ -241,6 +243,6 @@ fn identity_includes_the_record_before_the_first() {
     let before = first.prev().unwrap();
     assert_eq!(wal.handle().identity(before).unwrap().unwrap().version, before);
     assert_eq!(wal.handle().identity(first).unwrap().unwrap().version, first);
-    assert!(matches!(wal.handle().identity(before.prev().unwrap()), Err(WalError::Purged { .. })));
+    assert_matches!(wal.handle().identity(before.prev().unwrap()), Err(WalError::Purged { .. }));
     assert_eq!(wal.handle().identity(Version(60)).unwrap(), None);
 }

@@ -1,5 +1,7 @@
 //! Record times when the clock is wrong for a while. All times are in seconds.
 
+use std::assert_matches;
+
 use wal::{ClockStep, NewRecord, Version, Wal, WalError};
 use wal_sim::SimDisk;
 
@@ -29,7 +31,7 @@ fn only_a_large_fall_before_a_batch_is_accepted_and_a_late_copy_shows_it_too() {
     let disk = SimDisk::new();
     let wal = log_of(&disk, &[100, 4_000]);
     for batch in [vec![at(3_995)], vec![at(4_001), at(200)]] {
-        assert!(matches!(wal.append(Version(2), &batch, 0), Err(WalError::TimeFalls { .. })));
+        assert_matches!(wal.append(Version(2), &batch, 0), Err(WalError::TimeFalls { .. }));
     }
     assert!(wal.try_append(Version(2), &[at(200)], 9_000 * S).unwrap().is_none());
     wal.append(Version(2), &[at(200), at(201)], 9_000 * S).unwrap();

@@ -1,5 +1,6 @@
 //! `verify` and `dump` find all damage and change nothing.
 
+use std::assert_matches;
 use std::path::Path;
 
 use wal::{SegmentState, Version};
@@ -56,8 +57,8 @@ fn crash_leftovers_are_reported_but_are_not_damage() {
     let reports = wal::verify(&sim(&disk), dir()).unwrap();
     let (blank, rest) = reports.split_last().unwrap();
     let (torn, rest) = rest.split_last().unwrap();
-    assert!(matches!(blank.state, SegmentState::Blank));
-    assert!(matches!(torn.state, SegmentState::TornTail { bytes: 100 }), "{torn:?}");
+    assert_matches!(blank.state, SegmentState::Blank);
+    assert_matches!(torn.state, SegmentState::TornTail { bytes: 100 }, "{torn:?}");
     assert!(rest.iter().all(|report| matches!(report.state, SegmentState::Intact)), "{rest:?}");
     let versions: Vec<_> = wal::dump(&sim(&disk), dir(), DumpFilter::default())
         .unwrap()

@@ -164,6 +164,8 @@ impl<'de> Visitor<'de> for Members {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use model::Precision;
     use model::dead_letter::Content as Kept;
 
@@ -201,6 +203,6 @@ mod tests {
         }
         let item = read(row, Some(SCHEMA), false).unwrap();
         assert_eq!((item.table(), item.timestamp()), (Some("d1"), 1000));
-        assert!(matches!(read(cases[2].0, None, false).unwrap().content(), Content::Meta(_)));
+        assert_matches!(read(cases[2].0, None, false).unwrap().content(), Content::Meta(_));
     }
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use model::rules::{ChainCompiler as _, ChainLevel, Import, RuleCatalog};
 use serde_json::{Value, json};
@@ -90,7 +92,7 @@ impl World {
 
 impl Trace {
     fn succeeded(&self) -> &str {
-        assert!(matches!(self.outcome, Outcome::Success), "{:?}", self.outcome);
+        assert_matches!(self.outcome, Outcome::Success, "{:?}", self.outcome);
         &self.visited
     }
 
@@ -118,7 +120,7 @@ async fn a_failure_fails_the_message_unless_it_is_connected() {
     assert_eq!(World::of(nodes.clone(), &[(0, S, 1)]).run().await.failure(), ("a", "x", Code::NodeFailed));
     let trace = World::of(nodes, &[(0, "failure", 1)]).run().await;
     assert_eq!(trace.succeeded(), "x y");
-    assert!(matches!(&trace.calls[1], Call::Device { database: error, .. } if error == "broken"));
+    assert_matches!(&trace.calls[1], Call::Device { database: error, .. } if error == "broken");
 
     let chosen = World::of([probe("x", json!({"relations": ["Failure"]}))], &[]);
     assert_eq!(chosen.run().await.failure(), ("a", "x", Code::NodeFailed));
@@ -129,9 +131,7 @@ async fn a_failure_fails_the_message_unless_it_is_connected() {
         &[(0, "Failure", 1)],
     );
     let trace = unresolved.run().await;
-    assert!(
-        matches!(&trace.calls[0], Call::Device { database: error, .. } if error.contains("ruleChainId=gone"))
-    );
+    assert_matches!(&trace.calls[0], Call::Device { database: error, .. } if error.contains("ruleChainId=gone"));
 }
 
 #[tokio::test]
@@ -322,7 +322,7 @@ async fn a_chain_that_cannot_be_initialized_fails_its_messages_and_the_others_ke
     assert_eq!((world.chains.failed().len(), first(&world)), (1, before));
     assert_eq!(world.run().await.failure(), ("b", "", Code::ChainFile));
     world.change(|catalog| Arc::make_mut(&mut catalog.queues[0]).root = None);
-    assert!(matches!(world.run().await.outcome, Outcome::Unrouted));
+    assert_matches!(world.run().await.outcome, Outcome::Unrouted);
 }
 
 #[tokio::test]

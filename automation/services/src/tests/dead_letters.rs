@@ -1,5 +1,6 @@
 //! How dead letters are stored, marked and settled, also in the table of an earlier release.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use model::dead_letter::{BODY_BYTES_MAX, Content, DeadLetter, RetryCall, Verdict, of_source};
@@ -63,7 +64,7 @@ async fn a_letter_stays_until_it_is_delivered_and_no_late_verdict_brings_it_back
     record(&fixture, integration, vec![vec![4]]).await;
     assert_eq!(states(&fixture, "h").await, ["retrying", "retrying", "retrying", "incomplete", "failed"]);
     let letters = take(&fixture, integration, None).await;
-    assert!(matches!(&letters[1].content, Content::Body(body) if *body == vec![1; 5 << 20]));
+    assert_matches!(&letters[1].content, Content::Body(body) if *body == vec![1; 5 << 20]);
 
     let failed = letters[1].failed(2, &Error::of(Code::DeliveryFailed));
     let verdicts = vec![(letters[0].id, Verdict::Delivered), (letters[1].id, failed.clone())];
@@ -79,7 +80,7 @@ async fn a_letter_stays_until_it_is_delivered_and_no_late_verdict_brings_it_back
     let again = take(&fixture, integration, None).await;
     let counts = Vec::from_iter(again.iter().map(|letter| (letter.attempts, letter.retries)));
     assert_eq!((again[0].id, counts), (letters[1].id, vec![(3, 1), (1, 0), (1, 0)]));
-    assert!(matches!(&again[0].content, Content::Body(body) if body.len() == 5 << 20));
+    assert_matches!(&again[0].content, Content::Body(body) if body.len() == 5 << 20);
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! The mappings of Kafka producers, and the batches that are written by them.
 
+use std::assert_matches;
+
 use model::Code;
 use model::source_pack::Outcome;
 
@@ -49,7 +51,7 @@ async fn a_key_is_taken_as_text_and_a_missing_one_gets_a_remedy() {
     let batch = [Some("a"), Some("\0\0\0\x01"), None].map(|key| (key, r#"{"v":1}"#));
     let outcomes = f.produce(&f.root, &batch).await.unwrap().await;
     assert_eq!(marks(&outcomes), "++-");
-    assert!(matches!(&outcomes[2], Outcome::Refused(error) if error.help().contains("text key")));
+    assert_matches!(&outcomes[2], Outcome::Refused(error) if error.help().contains("text key"));
     assert_eq!(f.sql("SELECT tbname FROM m").await.len(), 2);
 }
 

@@ -1,5 +1,6 @@
 //! Mappings, from the statement to the rows.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use arrow::util::display::array_value_to_string;
@@ -91,10 +92,7 @@ async fn times_follow_the_options_and_seconds_never_become_1970() {
     publish(&f, "zone", r#"{"at":1777852800,"v":2}"#).await;
     assert_eq!(f.sql("SELECT COUNT(*) FROM m WHERE v = 2 AND ts > NOW - 1h").await, ["1"]);
     let rejected = rows(&f, "SHOW REJECTED VALUES").await;
-    assert!(
-        matches!(&rejected[..], [only] if only.contains("1777852800") && only.contains("timeUnit")),
-        "{rejected:?}"
-    );
+    assert_matches!(&rejected[..], [only] if only.contains("1777852800") && only.contains("timeUnit"), "{rejected:?}");
 
     for rest in [
         "WITH ('timeUnit' = 'days')",

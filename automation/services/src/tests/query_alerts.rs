@@ -1,5 +1,6 @@
 //! Alerts on a query.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use engine::{Outcome, Session};
@@ -211,7 +212,7 @@ async fn only_a_writer_shows_values_of_another_database_in_alarms() {
     f.sql("GRANT WRITE ON d.* TO u").await;
     let cx = f.engine.context(Some("d".into()), ZONE);
     let outcome = f.engine.execute(&user, &cx, "CREATE ALERT x EVERY 1m AS SELECT who FROM names").await;
-    assert!(matches!(outcome.unwrap(), Outcome::Noted(note) if note.contains("values of other")));
+    assert_matches!(outcome.unwrap(), Outcome::Noted(note) if note.contains("values of other"));
     f.sql("CREATE OR REPLACE VIEW names AS SELECT name AS who FROM information_schema.ins_databases").await;
     assert!(until_failed(&f).await.contains("reads a system table"));
     supervisor.stop().await;

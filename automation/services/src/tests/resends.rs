@@ -1,5 +1,6 @@
 //! Changes of alarms and held messages apply once, however often and late they reach the leader.
 
+use std::assert_matches;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
@@ -193,7 +194,7 @@ async fn a_late_state_does_not_replace_a_newer_one() {
     f.reply(save("old")).await;
     f.reply(save("new")).await;
     assert_eq!(network.deliver_delayed().await, Err(Code::OutcomeUnknown));
-    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+    assert_matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new");
 }
 
 #[tokio::test]
@@ -201,7 +202,7 @@ async fn a_late_attempt_is_refused_after_a_resend_that_has_changed_nothing() {
     let (f, network) = start().await;
     f.sql("SHOW ALARMS").await;
     *network.fault.lock() = Some(Fault::Delayed);
-    assert!(matches!(f.reply(alarm(1, AlarmAction::Clear { details: None })).await, Reply::Alarm(None)));
+    assert_matches!(f.reply(alarm(1, AlarmAction::Clear { details: None })).await, Reply::Alarm(None));
     // A handler that remembers nothing, as on the next leader.
     let _leader = StateLeader::register(Arc::clone(&f.services.rules));
     assert_eq!(network.deliver_delayed().await, Err(Code::OutcomeUnknown));
@@ -218,11 +219,11 @@ async fn a_resent_change_of_an_alarm_gets_its_first_answer() {
     lose_answer();
     let cx = f.engine.context(None, model::Zone::UTC);
     let acknowledged = f.engine.execute(&f.root, &cx, &format!("ACK ALARM '{}'", raised.alarm.id)).await;
-    assert!(matches!(acknowledged, Ok(engine::Outcome::Done)), "it was not acknowledged before");
+    assert_matches!(acknowledged, Ok(engine::Outcome::Done), "it was not acknowledged before");
 
     lose_answer();
     let cleared = f.reply(alarm(2, AlarmAction::Clear { details: None })).await;
-    assert!(matches!(cleared, Reply::Alarm(Some(state)) if state.alarm.id == raised.alarm.id));
+    assert_matches!(cleared, Reply::Alarm(Some(state)) if state.alarm.id == raised.alarm.id);
     assert_eq!(f.sql("SELECT `status` FROM _executor.alarms").await, ["CLEARED_ACK"]);
 }
 
@@ -249,7 +250,7 @@ async fn a_late_call_of_the_executor_does_not_replace_a_newer_state() {
         let save = f.held(HeldCall::SaveState(state.into()));
         f.replies_to(vec![save], &[sequence]).await.remove(0).unwrap();
     }
-    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+    assert_matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new");
 }
 
 #[tokio::test]
@@ -299,7 +300,7 @@ async fn a_new_leader_does_not_set_a_state_back() {
     let _first = f.send_to_new_leader(save("old"), 1).await;
     f.reply(save("new")).await;
     let _second = f.send_to_new_leader(save("old"), 1).await;
-    assert!(matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new"));
+    assert_matches!(f.reply(f.held(HeldCall::LoadState)).await, Reply::Json(state) if state == "new");
 }
 
 #[tokio::test]
@@ -314,7 +315,7 @@ async fn a_new_leader_does_not_raise_an_alarm_that_a_user_has_cleared() {
     let vgroup = f.engine.metadata().catalog().database("_executor").unwrap().info.vgroups[0];
     f.sql(&format!("SPLIT VGROUP {vgroup}")).await;
     for reply in f.replies_to(calls, &[1, 2]).await {
-        assert!(matches!(reply, Ok(Reply::Alarm(Some(state))) if state.alarm.id == raised.alarm.id));
+        assert_matches!(reply, Ok(Reply::Alarm(Some(state))) if state.alarm.id == raised.alarm.id);
     }
     let statuses = "SELECT `status` FROM _executor.alarms ORDER BY row_key";
     assert_eq!(f.sql(statuses).await, ["CLEARED_UNACK"]);

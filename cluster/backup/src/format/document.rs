@@ -53,6 +53,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -60,11 +62,11 @@ mod tests {
         let bytes = encode(FORMAT, &["a", "b"]).unwrap();
         assert_eq!(decode::<Vec<String>>(&bytes).unwrap(), ["a", "b"]);
         for position in 0..bytes.len() {
-            assert!(matches!(decode::<Vec<String>>(&bytes[..position]), Err(Fault::Damaged(_))));
+            assert_matches!(decode::<Vec<String>>(&bytes[..position]), Err(Fault::Damaged(_)));
             for bit in 0..8 {
                 let mut flipped = bytes.clone();
                 flipped[position] ^= 1 << bit;
-                assert!(matches!(decode::<Vec<String>>(&flipped), Err(Fault::Damaged(_))));
+                assert_matches!(decode::<Vec<String>>(&flipped), Err(Fault::Damaged(_)));
             }
         }
     }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
@@ -138,7 +139,7 @@ fn a_message_arrives_with_the_sessions_that_have_it_queued() {
     message.queued_for.set(Arc::from([3, 4])).unwrap();
     let json = serde_json::to_string(&Item::publish(&message, Vec::new())).unwrap();
     let arrived = serde_json::from_str::<Item>(&json).unwrap().into_relayed();
-    assert!(matches!(arrived, Some(Relayed::Publish(arrived)) if arrived == message));
+    assert_matches!(arrived, Some(Relayed::Publish(arrived)) if arrived == message);
 }
 
 #[test]

@@ -85,6 +85,8 @@ impl CsvReader {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rand::prelude::*;
 
     use super::super::source::Source;
@@ -107,12 +109,12 @@ mod tests {
             let mut reader = CsvReader::new(Lines::open(&source, encoding_rs::UTF_8), dialect);
             let (mut record, mut line) = (Record::default(), 1);
             for row in &rows {
-                assert!(matches!(reader.next(&mut record), Ok(Next::Row)));
+                assert_matches!(reader.next(&mut record), Ok(Next::Row));
                 assert_eq!(record.cells().map(|cell| cell.text).collect::<Vec<_>>(), row);
                 assert_eq!(record.line, line);
                 line += 1 + row.join(",").replace("\r\n", "\n").matches(['\r', '\n']).count() as u64;
             }
-            assert!(matches!(reader.next(&mut record), Ok(Next::End)));
+            assert_matches!(reader.next(&mut record), Ok(Next::End));
         }
     }
 }

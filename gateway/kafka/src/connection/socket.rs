@@ -280,6 +280,8 @@ impl Output {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::io::{DuplexStream, duplex};
 
     use super::*;
@@ -294,9 +296,9 @@ mod tests {
         let (mut socket, mut client) = pair();
         client.write_all(b"\0\0\0\x01a\0\0\0\x02b").await.unwrap();
         assert_eq!(socket.input.small_frame().await.unwrap(), "a");
-        assert!(matches!(socket.input.small_frame().await, Err(End::Failed(_))));
+        assert_matches!(socket.input.small_frame().await, Err(End::Failed(_)));
         let frame = Writer { buffer: vec![0; 100], ..Writer::default() };
-        assert!(matches!(socket.output.send(frame).await, Err(End::Failed(_))));
+        assert_matches!(socket.output.send(frame).await, Err(End::Failed(_)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -327,7 +329,7 @@ mod tests {
         client.write_all(b"\0\0\0\x01a").await.unwrap();
         assert!(timeout(STALL_TIMEOUT, socket.input.discard()).await.is_err());
         client.write_all(b"\0\0\0\x01b").await.unwrap();
-        assert!(matches!(socket.input.started().await, Err(End::Overdue)));
+        assert_matches!(socket.input.started().await, Err(End::Overdue));
         drop(client);
         socket.input.discard().await;
     }

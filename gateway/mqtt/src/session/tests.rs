@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::packet::Frame;
 use crate::packet::fuzz::{VERSIONS, framed};
@@ -239,7 +241,7 @@ fn a_malformed_packet_closes_the_session() {
     ] {
         let mut f = Fixture::new(Version::V5, MqttSettings::default());
         f.receive(input);
-        assert!(matches!(f.closed(), Some(Reason::Malformed | Reason::ProtocolError)), "{input:x?}");
+        assert_matches!(f.closed(), Some(Reason::Malformed | Reason::ProtocolError), "{input:x?}");
     }
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use mnode::MqttFormat::{self, Csv, Json, Text};
 use model::mqtt::{Message, Properties};
 
@@ -132,7 +134,7 @@ fn the_rows_before_a_limit_are_kept() {
     assert_eq!((rows.len(), rows.last().unwrap().as_str()), (280, "!=1"));
     let repeated = (0..4).fold("0".to_owned(), |item, _| format!("[{}]", vec![item; 16].join(",")));
     let rows = apply(&mapping(Json, &[("*", "")]), &format!(r#"{{"{}":{repeated}}}"#, "k".repeat(490)));
-    assert!(matches!(&rows[..], [only] if only.starts_with("!={")));
+    assert_matches!(&rows[..], [only] if only.starts_with("!={"));
 }
 
 #[test]

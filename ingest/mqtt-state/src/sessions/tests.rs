@@ -1,5 +1,6 @@
 //! The ledger over a simulated table, against a model of what clients may see.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -450,7 +451,7 @@ fn a_watch_repairs_lost_answers_and_lost_disconnects() {
     let mut world = World::new(10);
     let (connection, _) = world.attach();
     let cursor = world.watch(connection, true);
-    assert!(matches!(world.ledger.take_news(connection.process, cursor), Some(News::Events { .. })));
+    assert_matches!(world.ledger.take_news(connection.process, cursor), Some(News::Events { .. }));
     assert_eq!(world.ledger.take_news(connection.process, cursor), Some(News::Restart));
 
     // A list that was made before the connection says nothing about it.

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::DataType::{BigInt, Double, NChar, Timestamp};
 use model::{Code, DataType, SchemaVersion};
 
@@ -83,7 +85,7 @@ fn a_command_that_was_planned_twice_is_applied_once() {
     let mut state = Snapshot::decode(&snapshot.encode()).unwrap().state;
     assert_eq!(state, snapshot.state);
     finish(&mut state);
-    assert!(matches!(apply(&mut state, &command)[..], [Event::Unchanged]));
+    assert_matches!(apply(&mut state, &command)[..], [Event::Unchanged]);
 }
 
 #[test]

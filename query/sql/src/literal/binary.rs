@@ -61,6 +61,8 @@ fn well_known_binary(text: &str) -> Result<Vec<u8>, Misfit> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn varbinary(raw: Raw<'_>) -> Result<Option<Vec<u8>>, Misfit> {
@@ -107,6 +109,6 @@ mod tests {
         assert_eq!(geometry("POLYGON((0 0, 1 0, 0 0))").unwrap().unwrap().len(), 13 + 3 * 16);
         assert_eq!(geometry("POINT(1)"), Err(Misfit::Geometry));
         assert_eq!(geometry(""), Err(Misfit::Geometry));
-        assert!(matches!(geometry("LINESTRING(0 0, 1 1, 2 2, 3 3)"), Err(Misfit::TooLong(_, 73))));
+        assert_matches!(geometry("LINESTRING(0 0, 1 1, 2 2, 3 3)"), Err(Misfit::TooLong(_, 73)));
     }
 }

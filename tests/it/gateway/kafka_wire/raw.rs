@@ -1,5 +1,6 @@
 //! A Kafka client that sends exactly the bytes that a test gives it.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 
@@ -62,7 +63,7 @@ impl Raw {
     pub fn receive_frame(&mut self) -> Option<Vec<u8>> {
         let mut size = [0; 4];
         if let Err(error) = self.socket.read_exact(&mut size) {
-            assert!(matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset), "{error}");
+            assert_matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset, "{error}");
             return None;
         }
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];

@@ -561,6 +561,8 @@ impl Oracle {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::schema::LATE;
 
@@ -588,14 +590,14 @@ mod tests {
     #[test]
     fn a_group_is_owed_the_rows_after_its_first_assignment() {
         assert!(read(15, 0, None).is_none());
-        assert!(matches!(read(45, 0, None), Some(Violation::StartsTooLate { version: 40, .. })));
+        assert_matches!(read(45, 0, None), Some(Violation::StartsTooLate { version: 40, .. }));
     }
 
     #[test]
     fn exactly_the_deletion_of_a_matching_row_is_a_gap() {
         assert!(read(15, 35, None).is_none());
-        assert!(matches!(read(15, 35, Some(15..35)), Some(Violation::FalseGap { .. })));
+        assert_matches!(read(15, 35, Some(15..35)), Some(Violation::FalseGap { .. }));
         assert!(read(15, 45, Some(15..45)).is_none());
-        assert!(matches!(read(15, 45, None), Some(Violation::UnreportedGap { version: 40, .. })));
+        assert_matches!(read(15, 45, None), Some(Violation::UnreportedGap { version: 40, .. }));
     }
 }

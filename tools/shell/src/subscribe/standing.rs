@@ -69,6 +69,8 @@ fn list(vgroups: &BTreeSet<(String, u32)>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use model::{Code, Error};
 
     use super::*;
@@ -88,9 +90,7 @@ mod tests {
         let steady = || membership(&[2, 3], 1, false);
         assert!(told(steady(), steady()).is_empty());
         let lost = told(steady(), membership(&[2, 3], 1, true));
-        assert!(
-            matches!(&lost[..], [text] if text.starts_with("lost the connection") && text.contains("0x000b"))
-        );
+        assert_matches!(&lost[..], [text] if text.starts_with("lost the connection") && text.contains("0x000b"));
         assert!(told(membership(&[2], 1, true), membership(&[2], 1, true)).is_empty(), "said already");
         assert_eq!(told(membership(&[2], 1, true), membership(&[2], 2, false)), ["connected again"]);
         let moved = told(steady(), membership(&[3], 1, false));

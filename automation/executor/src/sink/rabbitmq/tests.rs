@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use amq_protocol::frame::parse_frame;
 use amq_protocol::protocol::AMQPClass::{Basic, Channel, Confirm, Queue, Tx};
 use amq_protocol::protocol::{channel, confirm, connection, tx};
@@ -84,7 +86,7 @@ impl Broker {
         self.reply(Channel(channel::AMQPMethod::OpenOk(channel::OpenOk {}))).await;
         self.reply(Tx(tx::AMQPMethod::SelectOk(tx::SelectOk {}))).await;
         assert!(self.message().await.body.is_empty());
-        assert!(matches!(self.method().await, Tx(tx::AMQPMethod::Rollback(_))));
+        assert_matches!(self.method().await, Tx(tx::AMQPMethod::Rollback(_)));
     }
 
     async fn pass_probe(&mut self) {
@@ -231,7 +233,7 @@ async fn a_closed_channel_is_due_to_a_message_unless_the_exchange_is_gone() {
     let close = async |broker: &mut Broker, code, text| {
         assert!(broker.message().await.body.len() > 10_000);
         broker.write(&channel_close(code, text)).await;
-        assert!(matches!(broker.method().await, Channel(channel::AMQPMethod::CloseOk(_))));
+        assert_matches!(broker.method().await, Channel(channel::AMQPMethod::CloseOk(_)));
         broker.probe().await;
     };
     let broker = async {
@@ -278,7 +280,7 @@ async fn a_check_looks_for_the_queue_of_the_default_exchange() {
     let (sink, listener) = sink(json!({"routingKey": "q"})).await;
     let (checked, ()) = tokio::join!(sink.check(), async {
         let mut broker = Broker::ready(&listener).await;
-        assert!(matches!(broker.method().await, Queue(_)));
+        assert_matches!(broker.method().await, Queue(_));
         broker.write(&channel_close(404, "no queue")).await;
     });
     assert!(checked.unwrap_err().message().contains("404 no queue"));

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use model::integration::SinkType;
 use model::source_pack::Messages;
@@ -59,7 +61,7 @@ fn invalid_keys_are_named() {
         assert!(error.code() == Code::IntegrationConfig && error.message().contains(text), "{keys}: {error}");
     }
     let warnings = source(&json!({"filters": ["a/#", "a/b,c"]}), false, &[]).unwrap().warnings;
-    assert!(matches!(warnings.as_slice(), [warning] if warning.contains("overlap")), "{warnings:?}");
+    assert_matches!(warnings.as_slice(), [warning] if warning.contains("overlap"), "{warnings:?}");
 }
 
 #[test]
@@ -124,7 +126,7 @@ fn a_refused_filter_is_fatal_and_a_lower_qos_is_noted() {
     let subscription = subscription("a", &[]);
     let session = || Session::new(Version::V3_1_1, &subscription, None, Instant::now());
     let refused = feed(&mut session(), &[0x90, 3, 0, 1, 0x80], &mut Batch::new(1));
-    assert!(matches!(&refused, Err(Fault::Fatal(error)) if error.message().contains("\"a\"")), "{refused:?}");
+    assert_matches!(&refused, Err(Fault::Fatal(error)) if error.message().contains("\"a\""));
     let mut downgraded = session();
     feed(&mut downgraded, &[0x90, 3, 0, 1, 0], &mut Batch::new(1)).unwrap();
     assert_eq!(downgraded.downgraded, ["a"]);
@@ -159,7 +161,7 @@ fn a_paused_session_keeps_pinging_and_does_not_time_out() {
         assert_eq!(session.output, PINGREQ);
     }
     session.tick(true, at(114)).unwrap();
-    assert!(matches!(session.tick(true, at(115)), Err(Fault::Lost(_))));
+    assert_matches!(session.tick(true, at(115)), Err(Fault::Lost(_)));
 }
 
 proptest! {

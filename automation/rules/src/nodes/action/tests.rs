@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -130,10 +131,10 @@ async fn saved_attributes_are_announced_if_they_changed() {
     save.next(input(&[("scope", "SHARED_SCOPE")]), &unchanged).await;
     node("save attributes", json!({})).next(input(&[]), &unchanged).await;
     let calls = unchanged.take_calls();
-    assert!(matches!(
+    assert_matches!(
         calls[..],
         [_, Call::SaveAttributes { scope: Scope::Server, is_only_changes: false, .. }]
-    ));
+    );
     save.assert_fails(input(&[("scope", "x")]), &services, "metadata.scope").await;
     save.assert_fails(message(DATA), &services, "message type").await;
 }
@@ -192,10 +193,7 @@ async fn an_rpc_request_gives_the_response_or_an_error() {
     let one_way = with_metadata(data, &[("oneway", "true"), ("expirationTime", &expiration)]);
     let services = TestServices::default();
     assert_eq!(&*request.next(one_way, &services).await.1.data, "{}");
-    assert!(matches!(
-        services.take_calls()[..],
-        [Call::RpcRequest { is_one_way: true, timeout_ms: 500, .. }]
-    ));
+    assert_matches!(services.take_calls()[..], [Call::RpcRequest { is_one_way: true, timeout_ms: 500, .. }]);
 
     for (seconds, name) in [(0, "NO_ACTIVE_CONNECTION"), (60, "TIMEOUT")] {
         let services = OneTag { delay: Duration::from_secs(seconds), ..OneTag::default() };
@@ -212,9 +210,7 @@ async fn an_rpc_reply_needs_the_request_id() {
         (node("rpc call reply", json!({"requestIdMetaDataAttribute": "id"})), TestServices::default());
     reply.next(with_metadata(DATA, &[("id", "7")]), &services).await;
     let calls = services.take_calls();
-    assert!(
-        matches!(&calls[..], [Call::RpcReply { request_id, body, .. }] if request_id == "7" && **body == *DATA)
-    );
+    assert_matches!(&calls[..], [Call::RpcReply { request_id, body, .. }] if request_id == "7" && **body == *DATA);
     reply.assert_fails(message(DATA), &services, "key=id").await;
 }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use serde_json::{Value, json};
 
@@ -33,10 +35,10 @@ async fn script_lang_chooses_the_script() {
 async fn switch_leaves_by_each_relation_once() {
     let (node, services) = (js("switch", "return msg.to;"), TestServices::default());
     let output = node.process(message(r#"{"to":["b","a","b"]}"#), &services).await.unwrap();
-    assert!(matches!(output, Output::Switch(_, relations) if relations == ["a", "b"]));
+    assert_matches!(output, Output::Switch(_, relations) if relations == ["a", "b"]);
     let output = node.process(message(r#"{"to":"a"}"#), &services).await.unwrap();
-    assert!(matches!(output, Output::Switch(_, relations) if relations == ["a"]));
-    assert!(matches!(node.process(message(r#"{"to":[]}"#), &services).await.unwrap(), Output::Done));
+    assert_matches!(output, Output::Switch(_, relations) if relations == ["a"]);
+    assert_matches!(node.process(message(r#"{"to":[]}"#), &services).await.unwrap(), Output::Done);
 }
 
 #[tokio::test]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,7 +70,7 @@ impl Server {
     }
 
     async fn send(&self, node: &TestNode, message: Message) {
-        assert!(matches!(node.process(message, &self.services).await.unwrap(), Output::Done));
+        assert_matches!(node.process(message, &self.services).await.unwrap(), Output::Done);
     }
 
     /// Runs the node's background work for a while, cancels it, and returns what it has emitted.

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use model::rules::{Alarm, Call, EntityType, Message, Reply, Severity, Uuid};
 use serde_json::{Value, json};
@@ -84,7 +86,7 @@ async fn split_gives_each_element_an_id() {
     };
     assert_eq!(Vec::from_iter(parts.iter().map(|part| &*part.data)), [r#"{"a":1}"#, r#""b""#]);
     assert_ne!(parts[0].id, parts[1].id);
-    assert!(matches!(split.process(message("[]"), &services).await, Ok(Output::Done)));
+    assert_matches!(split.process(message("[]"), &services).await, Ok(Output::Done));
     split.assert_fails(message("{}"), &services, "not a JSON array").await;
     split.assert_fails(message(&json!(vec![0; 10_001]).to_string()), &services, "too long").await;
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ fn call(script: &Script, data: &str) -> [Call; 1] {
 
 #[track_caller]
 fn assert_text(answers: &[Answer], expected: &str) {
-    assert!(matches!(answers, [Ok(Returned::Text(text))] if text == expected));
+    assert_matches!(answers, [Ok(Returned::Text(text))] if text == expected);
 }
 
 /// Submits all of `data` before the first batch is sent.

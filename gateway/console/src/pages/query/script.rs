@@ -197,6 +197,8 @@ fn is_secret(text: &str, steps: &[Step]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn parse(text: &str) -> Script {
@@ -243,7 +245,7 @@ mod tests {
         let [delete] = script.deletes.as_slice() else { panic!("{:?}", script.consequences) };
         assert_eq!(script.consequences[delete.consequence], "Delete the matching rows of d.t.");
         assert_eq!((delete.database.as_deref(), delete.dialect), (Some("d"), SqlDialect::Standard));
-        assert!(matches!(delete.zone, Some(Some(_))));
+        assert_matches!(delete.zone, Some(Some(_)));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 mod fuzz;
 
+use std::assert_matches;
+
 use model::{Code, Error};
 
 use super::ast::{
@@ -241,7 +243,7 @@ fn a_refused_statement_is_no_parse_error() {
         assert_eq!(refusal.error().code(), Code::NotSupported);
     }
     for text in ["from(bucket: \"b\")", "import \"x\"; y", "// a\nx = from(bucket: \"b\") |> last()"] {
-        assert!(matches!(statement(text), Statement::Refused(refusal) if refusal.what == "Flux"), "{text}");
+        assert_matches!(statement(text), Statement::Refused(refusal) if refusal.what == "Flux", "{text}");
     }
 }
 
@@ -249,7 +251,7 @@ fn a_refused_statement_is_no_parse_error() {
 fn a_long_chain_is_one_level() {
     let text = format!("SELECT v FROM m WHERE {}h = 'b'", "h = 'a' AND v > 1 OR ".repeat(20_000));
     let tree = select(&text);
-    assert!(matches!(&tree.condition.as_ref().unwrap().kind, ExprKind::Or(all) if all.len() == 20_001));
+    assert_matches!(&tree.condition.as_ref().unwrap().kind, ExprKind::Or(all) if all.len() == 20_001);
     let copy = tree.clone();
     assert!(copy == tree && copy.to_string() == text);
 }
@@ -273,7 +275,7 @@ fn levels_are_bounded() {
     }
     let mixed = format!("SELECT v FROM (SELECT v{} FROM m)", " + 1".repeat(LEVELS_MAX));
     assert!(read(&mixed).is_err());
-    assert!(matches!(select(&mixed.replacen(" + 1", "", 1)).sources[0], Source::Subquery(_)));
+    assert_matches!(select(&mixed.replacen(" + 1", "", 1)).sources[0], Source::Subquery(_));
 }
 
 #[test]

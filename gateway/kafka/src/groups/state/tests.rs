@@ -1,5 +1,7 @@
 mod reloads;
 
+use std::assert_matches;
+
 use mnode::KafkaGeneration;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -252,7 +254,7 @@ fn only_the_leader_or_a_changed_subscription_rebalances_a_stable_group() {
     assert_eq!(world.joined(leader).members[1].2, "owns less");
     world.sync("a", 2);
     world.join("a");
-    assert!(matches!(world.group.phase, Phase::Joining { .. }));
+    assert_matches!(world.group.phase, Phase::Joining { .. });
 }
 
 #[test]

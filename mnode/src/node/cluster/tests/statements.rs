@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::{ConsumerId, DatabaseChange};
 
 use super::*;
@@ -121,7 +123,7 @@ async fn a_node_grows_to_three_replicas_a_few_vgroups_at_a_time_and_shrinks_agai
 
     f.kill(3);
     alter(1).await.unwrap();
-    assert!(matches!(f.loads(), [4, 5, 0] | [5, 4, 0]));
+    assert_matches!(f.loads(), [4, 5, 0] | [5, 4, 0]);
 }
 
 #[tokio::test]

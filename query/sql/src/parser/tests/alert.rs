@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::alert::HoldKind;
 use model::rules::Severity;
 use model::{Code, Place, SqlDialect};
@@ -187,7 +189,7 @@ fn mistakes_get_a_remedy() {
     }
     for condition in ["v > 1) OR (1", "(v > 1", "(v; DROP TABLE t)", "v > ?", "v = 'a", "v /* a", "v::int"] {
         let code = error(&format!("CREATE ALERT a ON s WHEN {condition}")).code();
-        assert!(matches!(code, Code::Syntax | Code::IncompleteSql), "{condition}");
+        assert_matches!(code, Code::Syntax | Code::IncompleteSql, "{condition}");
     }
     for name in ["' '", "'a\\nb'", &"n".repeat(186)] {
         assert_eq!(error(&format!("DROP ALERT {name}")).code(), Code::InvalidIdentifier);

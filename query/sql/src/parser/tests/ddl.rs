@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::{
     CacheModel, ColumnStorage, Compression, DataType, DatabaseChange, DatabaseOptions, Level, Precision,
 };
@@ -349,12 +351,10 @@ fn alter_and_drop_tables() {
     };
     assert_eq!([tags[0].1.hex, tags[1].1.hex], [true, false]);
     assert_eq!([tags[0].1.text.as_str(), tags[1].1.text.as_str()], ["x0A", "x0A"]);
-    assert!(
-        matches!(change("ALTER TABLE c COMMENT 'x' TTL 5").1, AlterTable::Options(o) if o.ttl_days == Some(5))
-    );
+    assert_matches!(change("ALTER TABLE c COMMENT 'x' TTL 5").1, AlterTable::Options(o) if o.ttl_days == Some(5));
     let Ok(Statement::DropTables(tables)) = parse("DROP TABLE a, IF EXISTS d.b") else { panic!() };
     assert_eq!(tables.iter().map(|t| t.if_exists).collect::<Vec<_>>(), [false, true]);
-    assert!(matches!(parse("DROP STABLE IF EXISTS m"), Ok(Statement::DropStable { if_exists: true, .. })));
+    assert_matches!(parse("DROP STABLE IF EXISTS m"), Ok(Statement::DropStable { if_exists: true, .. }));
 }
 
 #[test]
@@ -368,7 +368,7 @@ fn topics() {
     assert_eq!(query.sql, "CREATE TOPIC IF NOT EXISTS `A:b` AS SELECT ts, v FROM m WHERE v > 1");
     assert_eq!(topic("CREATE TOPIC p WITH META AS DATABASE d").meta, TopicMeta::With);
     let stable = topic("CREATE TOPIC p ONLY META AS STABLE d.m WHERE g = 1");
-    assert!(matches!(stable.source, TopicSource::Stable { filter: Some(_), .. }));
+    assert_matches!(stable.source, TopicSource::Stable { filter: Some(_), .. });
     topic("create topic e1 as select now() as n2, c1 from m where ts > now - 1d");
     for (query, what) in [
         ("select avg(c1) from m", "the function avg"),
@@ -414,14 +414,14 @@ fn topics() {
     ] {
         assert_eq!(refused(sql).1, format!("syntax error near \"{near}\""), "{sql}");
     }
-    assert!(matches!(
+    assert_matches!(
         parse("DROP TOPIC IF EXISTS FORCE p"),
         Ok(Statement::DropTopic { if_exists: true, force: true, .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         parse("DROP CONSUMER GROUP FORCE g ON p"),
         Ok(Statement::DropConsumerGroup { force: true, .. })
-    ));
+    );
 }
 
 #[test]
@@ -538,7 +538,7 @@ fn storage() {
         "TRIM TABLE t",
         "KILL COMPACT x",
     ] {
-        assert!(matches!(refused(sql).0, Code::Syntax | Code::IncompleteSql), "{sql}");
+        assert_matches!(refused(sql).0, Code::Syntax | Code::IncompleteSql, "{sql}");
     }
 }
 
@@ -570,7 +570,7 @@ fn a_reloaded_topic_has_another_query() {
     let Ok(Statement::ReloadTopic(topic)) = parse(sql) else { panic!("{sql}") };
     assert_eq!((topic.if_exists, topic.name.as_str(), topic.sql.as_str()), (true, "p", sql));
     for sql in ["RELOAD TOPIC p AS DATABASE d", "RELOAD TOPIC p AS STABLE s", "RELOAD TOPIC p", "RELOAD p"] {
-        assert!(matches!(refused(sql).0, Code::Syntax | Code::IncompleteSql), "{sql}");
+        assert_matches!(refused(sql).0, Code::Syntax | Code::IncompleteSql, "{sql}");
     }
     assert_eq!(refused("RELOAD TOPIC p AS SELECT COUNT(*) FROM m").0, Code::InvalidTopicQuery);
 }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Value;
 
 use super::*;
@@ -145,7 +147,7 @@ fn names_and_pseudo_columns() {
     ] {
         assert_eq!(tree(sql), expected, "{sql}");
     }
-    assert!(matches!(parse_expr("`tbname`").unwrap(), Expr::Column { quoted: true, .. }));
+    assert_matches!(parse_expr("`tbname`").unwrap(), Expr::Column { quoted: true, .. });
 }
 
 #[test]

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use model::source::{Mapping, PayloadFormat};
 
@@ -35,7 +37,7 @@ fn a_mapping_takes_the_target_of_a_source() {
 fn mappings_are_dropped_and_shown_and_kafka_stays_a_name() {
     let dropped = KafkaStatement::DropMapping { if_exists: true, name: "A-b".into() };
     assert_eq!(kafka("DROP KAFKA MAPPING IF EXISTS `A-b`"), dropped);
-    assert!(matches!(parse("SHOW KAFKA MAPPINGS"), Ok(Statement::Show(Show::KafkaMappings))));
+    assert_matches!(parse("SHOW KAFKA MAPPINGS"), Ok(Statement::Show(Show::KafkaMappings)));
     for sql in ["CREATE DATABASE kafka", "USE kafka", "SHOW kafka.TABLES", "SELECT kafka FROM kafka.kafka"] {
         assert!(parse(sql).is_ok(), "{sql}");
     }

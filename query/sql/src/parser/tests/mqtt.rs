@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 
 use super::{error, parse};
@@ -49,7 +51,7 @@ fn a_device_is_a_gateway_only_if_it_is_marked() {
         let expected = Parsed::SetGateway { name: "g".into(), is_gateway };
         assert_eq!(mqtt(&format!("alter mqtt device g gateway {value}")), expected);
     }
-    assert!(matches!(mqtt("grant mqtt publish '$devices/#' to g"), Parsed::Grant { publish: true, .. }));
+    assert_matches!(mqtt("grant mqtt publish '$devices/#' to g"), Parsed::Grant { publish: true, .. });
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! PostgreSQL's spellings in table definitions.
 
+use std::assert_matches;
+
 use model::DataType;
 
 use super::*;
@@ -157,10 +159,10 @@ fn statements_of_loaders_parse() {
     let statement = |sql| standard(sql).unwrap().statement;
     assert_eq!(statement("CREATE SCHEMA \"s\""), parse("CREATE DATABASE s").unwrap());
     assert_eq!(statement("TRUNCATE TABLE s.t"), parse("DELETE FROM s.t").unwrap());
-    assert!(matches!(
+    assert_matches!(
         statement("CREATE INDEX ON t USING btree (a, timestamp DESC)"),
         Statement::CreateIndex { .. }
-    ));
+    );
     let added = statement("ALTER TABLE t ADD COLUMN a bigint, ADD COLUMN b boolean");
     let Statement::AlterTable { change: AlterTable::AddColumns { columns, .. }, .. } = added else {
         panic!()

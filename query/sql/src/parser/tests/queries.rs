@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::{DurationLiteral, Place};
 
 use super::*;
@@ -65,7 +67,7 @@ fn all_clauses_in_order() {
             closes_right: false,
         })
     );
-    assert!(matches!(select.fill, Some(Fill::Value { values, force: false }) if values.len() == 2));
+    assert_matches!(select.fill, Some(Fill::Value { values, force: false }) if values.len() == 2);
 }
 
 #[test]
@@ -126,12 +128,12 @@ fn joins() {
 #[test]
 fn subqueries_and_unions() {
     let from = select("SELECT * FROM ((SELECT 1) UNION SELECT 2) AS x").from;
-    assert!(matches!(from, Some(TableRef::Subquery { alias: Some(alias), .. }) if alias == "x"));
+    assert_matches!(from, Some(TableRef::Subquery { alias: Some(alias), .. }) if alias == "x");
     let union = query("SELECT 1 UNION ALL SELECT 2 UNION SELECT 3 ORDER BY 1 LIMIT 2");
-    assert!(matches!(&union.body, SetExpr::Union { all: false, left, .. }
-        if matches!(**left, SetExpr::Union { all: true, .. })));
+    assert_matches!(&union.body, SetExpr::Union { all: false, left, .. }
+        if matches!(**left, SetExpr::Union { all: true, .. }));
     assert!(union.limit.is_some());
-    assert!(matches!(query("(SELECT 1 LIMIT 1)").body, SetExpr::Nested(_)));
+    assert_matches!(query("(SELECT 1 LIMIT 1)").body, SetExpr::Nested(_));
     assert!(parse(&vec!["SELECT 1"; 101].join(" UNION ")).is_ok());
     assert_eq!(unsupported(&vec!["SELECT 1"; 102].join(" UNION ")), "more than 100 UNIONs");
 }
@@ -141,10 +143,10 @@ fn hints_and_small_forms() {
     select("SELECT /*+ para_tables_sort() */ TAGS tbname FROM m");
     assert!(select("SELECT TAGS tbname FROM m").tags_only);
     assert_eq!(query("SELECT 1 OFFSET 3").limit, Some(Limit { count: None, offset: 3 }));
-    assert!(matches!(
+    assert_matches!(
         parse("EXPLAIN ANALYZE VERBOSE true RATIO 0.1 SELECT 1").unwrap(),
         Statement::Explain { analyze: true, .. }
-    ));
+    );
     assert_eq!(
         parse("DELETE FROM db.t WHERE ts > 5")
             .map(|s| matches!(s, Statement::Delete { filter: Some(_), .. }))

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::{Code, DurationLiteral};
 
 use super::{error, parse};
@@ -48,7 +50,7 @@ fn conditions_on_rejected_values_are_not_expressions() {
         "",
     ] {
         let error = error(&format!("show rejected values where {condition}"));
-        assert!(matches!(error.code(), Code::Syntax | Code::IncompleteSql), "{condition}: {error}");
+        assert_matches!(error.code(), Code::Syntax | Code::IncompleteSql, "{condition}: {error}");
         assert!(error.help().contains("device = 'pump1'"), "{condition}: {error}");
     }
 }

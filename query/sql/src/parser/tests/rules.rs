@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use model::Code;
 use model::integration::SecretJson;
 use model::rules::Uuid;
@@ -85,7 +87,7 @@ fn show_has_every_form() {
 #[test]
 fn the_new_words_stay_usable_as_names() {
     for sql in ["show dead letters from queue", "show dead letters from queue limit 3;"] {
-        assert!(matches!(parse(sql), Ok(Statement::Show(Show::Integration(_)))), "{sql}");
+        assert_matches!(parse(sql), Ok(Statement::Show(Show::Integration(_))), "{sql}");
     }
     for word in
         ["queue", "queues", "rule", "chain", "chains", "alarm", "alarms", "bind", "ack", "clear", "root"]

@@ -1,5 +1,7 @@
 //! The trigger syntax of CREATE STREAM.
 
+use std::assert_matches;
+
 use super::*;
 use crate::ast::{CreateStream, StreamStatement, Translation};
 
@@ -186,7 +188,7 @@ fn differences_are_listed() {
 fn the_comment_of_a_tag_gets_a_note() {
     let sql = format!("CREATE STREAM s {MINUTES} INTO o TAGS (a INT COMMENT 'c' AS 1) AS {SUM} FROM %%trows");
     let notes = parse_with_notes(&sql, &ParseOptions::default()).unwrap().notes;
-    assert!(matches!(notes.as_slice(), [note] if note.contains("COMMENT")), "{notes:?}");
+    assert_matches!(notes.as_slice(), [note] if note.contains("COMMENT"), "{notes:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Statements that are too deep or too large. Standard queries are parsed on the small stack of a test's thread.
 
+use std::assert_matches;
+
 use model::{Code, SqlDialect};
 
 use super::{error, error_in, query, shown};
@@ -80,7 +82,7 @@ fn long_chains_of_standard_operators_are_refused() {
     }
     // sqlparser has no limit of its own on these.
     for sql in [select("INTERVAL ", "'1'", "", 10_000), select("", "v::int", "[]", 10_000)] {
-        assert!(matches!(error(&sql).code(), Code::Syntax | Code::NotSupported));
+        assert_matches!(error(&sql).code(), Code::Syntax | Code::NotSupported);
     }
     assert_eq!(error(&select("ARRAY<", "int", ">", 5_000)).code(), Code::NotSupported);
 }
@@ -112,7 +114,7 @@ fn backtracking_is_bounded() {
         nest("SELECT * FROM ((", "SELECT * FROM", "))", 40),
         nest("SELECT * FROM ((", "SELECT * FROM t", ") a CROSS JOIN t)", 30),
     ] {
-        assert!(matches!(error(&sql).code(), Code::Syntax | Code::NotSupported), "{sql}");
+        assert_matches!(error(&sql).code(), Code::Syntax | Code::NotSupported, "{sql}");
     }
     assert_eq!(query(&select("abs(", "v", ")", 100)).tables.len(), 1);
 }

@@ -1,5 +1,7 @@
 //! What each statement becomes in standard mode.
 
+use std::assert_matches;
+
 use model::{Code, Place, SqlDialect};
 use sql::ast::{ObjectName, Show, Statement, TopicSource};
 use sql::parser::{parse, parse_query_in, split_statements_in};
@@ -120,13 +122,13 @@ fn literals_and_operators_are_read_as_in_postgresql() {
     ] {
         assert_eq!(item(sql).to_string(), expected);
     }
-    assert!(matches!(item("-2 ^ 2"), Expr::BinaryOp { op: BinaryOperator::PGExp, .. }));
+    assert_matches!(item("-2 ^ 2"), Expr::BinaryOp { op: BinaryOperator::PGExp, .. });
     let Expr::BinaryOp { left, op: BinaryOperator::And, right } =
         item("a + 1 IS DISTINCT FROM b AND c IS NOT DISTINCT FROM d")
     else {
         panic!("AND binds loosest")
     };
-    assert!(matches!((*left, *right), (Expr::IsDistinctFrom(..), Expr::IsNotDistinctFrom(..))));
+    assert_matches!((*left, *right), (Expr::IsDistinctFrom(..), Expr::IsNotDistinctFrom(..)));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Where statements end, in both SQL modes.
 
+use std::assert_matches;
+
 use super::*;
 
 fn statements(script: &str) -> Vec<Statement> {
@@ -110,7 +112,7 @@ fn a_statement_is_returned_with_the_chunk_that_ends_its_long_token() {
             let mut splitter = Splitter::new(SqlDialect::Standard);
             let chunks = script.as_bytes().chunks(chunk_bytes).map(|chunk| str::from_utf8(chunk).unwrap());
             let found = Vec::from_iter(chunks.flat_map(|chunk| splitter.add(chunk)));
-            assert!(matches!(found.as_slice(), [only] if only.text == text), "{token:.8} {chunk_bytes}");
+            assert_matches!(found.as_slice(), [only] if only.text == text, "{token:.8} {chunk_bytes}");
             assert_eq!(splitter.rest(), None);
         }
     }
@@ -135,7 +137,7 @@ fn a_long_token_is_not_read_again_for_the_marks_in_it() {
         let last = format!("{body}{body}{end}+1");
         assert!(last.split_inclusive(|_| true).all(|chunk| splitter.add(chunk).is_empty()), "{mark}");
         let text = start + &last;
-        assert!(matches!(splitter.add(";").as_slice(), [only] if only.text == text), "{mark}");
+        assert_matches!(splitter.add(";").as_slice(), [only] if only.text == text, "{mark}");
     }
 }
 
@@ -147,6 +149,6 @@ fn a_line_comment_that_is_not_sent_takes_no_memory() {
             assert_eq!(splitter.add(chunk), []);
             assert_eq!(splitter.unread, "#");
         }
-        assert!(matches!(splitter.add("\nb;").as_slice(), [only] if only.text == text), "{start}");
+        assert_matches!(splitter.add("\nb;").as_slice(), [only] if only.text == text, "{start}");
     }
 }
