@@ -1,7 +1,7 @@
 //! Judges consumer groups, so that every page says the same about a group.
 
 use engine::{ConsumerRow, GroupBacklog};
-use maud::{Markup, Render};
+use maud::{Output, ToHtml};
 
 use super::history::History;
 use super::ui::{Tone, badge};
@@ -105,9 +105,9 @@ impl Verdict {
     }
 }
 
-impl Render for Verdict {
-    fn render(&self) -> Markup {
-        badge(self.tone(), self.label())
+impl ToHtml for Verdict {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(badge(self.tone(), self.label()));
     }
 }
 

@@ -4,7 +4,7 @@ use axum::Router;
 use axum::response::Response;
 use axum::routing::get;
 use gateway_http::{Gateway, Params};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::cold::ColdSort as _;
 use query::ast::{Limit, REJECTED_TEXT_COLUMNS, RejectedCondition, Show, ShowRejected, Statement};
@@ -37,7 +37,7 @@ async fn page(operator: Operator) -> Response {
     operator.page(Section::Rejected, TITLE, Ok(content))
 }
 
-fn filter_form(params: &Params) -> Markup {
+fn filter_form(params: &Params) -> Html {
     let chosen = params.get("column").unwrap_or("topic");
     html! {
         form.actions method="get" {
@@ -66,7 +66,7 @@ fn condition(params: &Params) -> Result<Option<RejectedCondition>> {
     }))
 }
 
-async fn list(operator: &Operator) -> Result<Markup> {
+async fn list(operator: &Operator) -> Result<Html> {
     let params = &operator.params;
     let offset =
         params.parse("skip", "a number of rows", |text| text.parse::<u32>().ok())?.map_or(0, u64::from);
@@ -107,7 +107,7 @@ pub(super) async fn of_table(
     table: &str,
     stable: Option<&str>,
     tags: &[(String, String)],
-) -> Result<Markup> {
+) -> Result<Html> {
     let mut rows = newest(operator, database, table).await?;
     let mut shared = None;
     if let Some(stable) = stable {
@@ -147,7 +147,7 @@ fn is_line_with(text: &str, tags: &[(String, String)]) -> bool {
     })
 }
 
-fn entry(row: &Row) -> Markup {
+fn entry(row: &Row) -> Html {
     let details = ["protocol", "user_name", "device", "client"].map(|column| row.text(column));
     let details = Vec::from_iter(details.into_iter().filter(|text| !text.is_empty())).join(" · ");
     html! {

@@ -4,7 +4,7 @@ use axum::Router;
 use axum::response::Response;
 use axum::routing::{get, post};
 use gateway_http::Gateway;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use query::ast::{ObjectName, Statement, StreamStatement};
 
@@ -42,7 +42,7 @@ async fn page(operator: Operator) -> Response {
     operator.page(Section::Streams, "Streams", Ok(content))
 }
 
-fn list(operator: &Operator, mut streams: Vec<Row>) -> Markup {
+fn list(operator: &Operator, mut streams: Vec<Row>) -> Html {
     if streams.is_empty() {
         let next_step = html! {
             "A stream keeps the results of a query in a table, and a materialized view creates both. "
@@ -82,7 +82,7 @@ fn state(stream: &Row) -> (Tone, &'static str) {
     }
 }
 
-fn row(stream: &Row) -> Markup {
+fn row(stream: &Row) -> Html {
     let ((tone, status), name, sql) = (state(stream), stream.text("stream_name"), stream.text("sql"));
     let table = |database, table| {
         html! {
@@ -132,7 +132,7 @@ fn row(stream: &Row) -> Markup {
     }
 }
 
-fn actions(stream: &Row) -> Markup {
+fn actions(stream: &Row) -> Html {
     let name = stream.text("stream_name");
     let (fields, skipping) = ([("name", name)], [("name", name), ("skip", "true")]);
     let is_paused = stream.text("status") == "paused";

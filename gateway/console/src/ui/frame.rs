@@ -1,6 +1,6 @@
 //! The document around every page.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 /// Leads to the page at which the user starts.
 pub(crate) const HOME: &str = "/console";
@@ -100,7 +100,7 @@ pub(crate) struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    pub fn around(&self, content: &Markup) -> Markup {
+    pub fn around(&self, content: &Html) -> Html {
         let head = html! {
             meta name="csrf-token" content=(self.csrf_token);
             @for name in self.section.assets() { (asset(name)) }
@@ -148,7 +148,7 @@ impl Frame<'_> {
 }
 
 /// A document with the common assets. Without a `theme`, it follows the system's.
-pub(crate) fn document(title: &str, theme: Option<&str>, head: &Markup, body: &Markup) -> Markup {
+pub(crate) fn document(title: &str, theme: Option<&str>, head: &Html, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" data-theme=[theme] {
@@ -170,7 +170,7 @@ pub(crate) fn document(title: &str, theme: Option<&str>, head: &Markup, body: &M
     }
 }
 
-fn asset(name: &str) -> Markup {
+fn asset(name: &str) -> Html {
     let path = format!("/console/assets/{name}");
     html! {
         @if name.ends_with(".css") { link rel="stylesheet" href=(path); } @else { script type="module" src=(path) {} }

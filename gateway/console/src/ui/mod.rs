@@ -1,4 +1,4 @@
-//! Markup. maud escapes every value, so names and values stay text.
+//! Html. maud escapes every value, so names and values stay text.
 
 pub(super) mod chart;
 mod fold;

@@ -1,7 +1,7 @@
 //! Shows a long list one page at a time.
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{format, href};
 
@@ -41,7 +41,7 @@ impl<'a> Pager<'a> {
     }
 
     /// Links to the neighbouring pages, which keep the URL's other parameters.
-    pub fn links(&self) -> Markup {
+    pub fn links(&self) -> Html {
         let range = self.range();
         let link = |number: usize| {
             let number = number.to_string();

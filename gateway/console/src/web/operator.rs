@@ -8,7 +8,7 @@ use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use engine::{Engine, Outcome, Session, StatementContext};
 use gateway_http::{Gateway, Params, Peer, status_of};
-use maud::Markup;
+use maud::Html;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Zone};
 use query::ast::Statement;
@@ -81,7 +81,7 @@ fn ask_to_log_in(parts: &Parts) -> Response {
 
 impl Operator {
     /// A whole page. An error takes the place of its content.
-    pub fn page(&self, section: Section, title: &str, content: Result<Markup>) -> Response {
+    pub fn page(&self, section: Section, title: &str, content: Result<Html>) -> Response {
         let content = self.misread.take().and(content);
         let status = content.as_ref().map_or_else(status_of, |_| StatusCode::OK);
         let content = content.unwrap_or_else(|error| ui::failed_page(title, &error));

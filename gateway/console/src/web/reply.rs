@@ -1,9 +1,9 @@
 //! The responses that `assets/forms.js` and `assets/request.js` understand.
 
 use axum::http::StatusCode;
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use gateway_http::status_of;
-use maud::Markup;
+use maud::Html;
 use model::Error;
 use serde_json::json;
 
@@ -11,9 +11,9 @@ use crate::ui;
 
 pub(crate) type Reply = Result<Response, Failure>;
 
-/// Markup for the form's output, or for the script that asked.
-pub(crate) fn fragment(markup: Markup) -> Response {
-    Html(markup.into_string()).into_response()
+/// Html for the form's output, or for the script that asked.
+pub(crate) fn fragment(markup: Html) -> Response {
+    axum::response::Html(markup.into_string()).into_response()
 }
 
 /// Tells the script to show `notice`, on the page at `location` or else on the refreshed current one.

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::alert::Details;
 use model::rules::{Alarm, Severity};
 use model::{Code, Error, Result, Zone};
@@ -61,14 +61,14 @@ fn total(counts: &[AlarmCount], statuses: &[&str], severity: Option<Severity>) -
     selected.map(|count| count.count).sum()
 }
 
-fn active_count(counts: &[AlarmCount], severity: Severity) -> Markup {
+fn active_count(counts: &[AlarmCount], severity: Severity) -> Html {
     let count = |statuses| format::count(total(counts, statuses, Some(severity)));
     let link = ui::href(Tab::Alarms.path(), &[("severity", severity.name())]);
     let detail = format!("active, {} not acknowledged", count(&["ACTIVE_UNACK"]));
     ui::stat(severity_label(severity).1, html! { a href=(link) { (count(ACTIVE)) } }, detail)
 }
 
-fn filter_form(operator: &Operator) -> Markup {
+fn filter_form(operator: &Operator) -> Html {
     let (status, severity) =
         (operator.params.get("status"), operator.params.get("severity").and_then(Severity::named));
     html! {
@@ -90,7 +90,7 @@ fn filter_form(operator: &Operator) -> Markup {
     }
 }
 
-async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
+async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Html> {
     let statuses =
         operator.params.parse("status", "active, unacknowledged, acknowledged, cleared or all", |text| {
             STATUS_CHOICES.into_iter().find(|choice| choice.0 == text).map(|choice| choice.2)
@@ -120,13 +120,13 @@ async fn list(operator: &Operator, counts: &[AlarmCount]) -> Result<Markup> {
 }
 
 /// Alarms with their details and actions.
-pub(in crate::pages) fn table(alarms: &[ListedAlarm], zone: Zone) -> Markup {
+pub(in crate::pages) fn table(alarms: &[ListedAlarm], zone: Zone) -> Html {
     let headings = ["Type", "Severity", "Originator", "Status", "Started", "Updated", "#Actions"];
     ui::table("Alarms", &headings, html! { @for alarm in alarms { (row(alarm, zone)) } })
 }
 
 /// Offers the next wider search.
-fn no_match(filter: AlarmFilter<'_>) -> Markup {
+fn no_match(filter: AlarmFilter<'_>) -> Html {
     let is_narrowed = filter.severity.is_some() || filter.statuses != Alarm::STATUSES;
     let mut params = vec![("status", "all")];
     if is_narrowed {
@@ -140,7 +140,7 @@ fn no_match(filter: AlarmFilter<'_>) -> Markup {
     )
 }
 
-fn page_actions(alarms: &[ListedAlarm]) -> Markup {
+fn page_actions(alarms: &[ListedAlarm]) -> Html {
     let open = alarms.iter().filter(|listed| listed.may_change && listed.alarm.ack_ms.is_none());
     let ids = Vec::from_iter(open.take(ACKNOWLEDGED_MAX).map(|listed| listed.alarm.id.to_string()));
     let fields = Vec::from_iter(ids.iter().map(|id| ("id", id.as_str())));
@@ -159,7 +159,7 @@ fn page_actions(alarms: &[ListedAlarm]) -> Markup {
     }
 }
 
-fn row(listed: &ListedAlarm, zone: Zone) -> Markup {
+fn row(listed: &ListedAlarm, zone: Zone) -> Html {
     let ListedAlarm { alarm, may_change, series } = listed;
     let ((tone, severity), id, originator) =
         (severity_label(alarm.severity), alarm.id.to_string(), &alarm.originator);
@@ -192,7 +192,7 @@ fn row(listed: &ListedAlarm, zone: Zone) -> Markup {
 }
 
 /// The type, which expands to all details, and the reading that has raised an alert's alarm.
-fn details(alarm: &Alarm, zone: Zone) -> Markup {
+fn details(alarm: &Alarm, zone: Zone) -> Html {
     let json = serde_json::from_str::<Value>(&alarm.details).ok();
     let reading =
         serde_json::from_str::<Details>(&alarm.details).map(|details| details.text).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use engine::Outcome;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::alert::{TOPIC_PREFIX, duration_text};
 use model::rules::Severity;
 use model::{Code, Error, Result, SqlDialect};
@@ -52,7 +52,7 @@ fn database_of(alert: &ListedAlert) -> &str {
     alert.query.as_ref().and_then(|query| query.database.as_deref()).unwrap_or(&alert.database)
 }
 
-fn content(operator: &Operator, title: &str, stored: Option<&ListedAlert>) -> Markup {
+fn content(operator: &Operator, title: &str, stored: Option<&ListedAlert>) -> Html {
     let mut databases = operator.engine.database_names(&operator.session);
     databases.retain(|name| operator.engine.require_read(&operator.session, name).is_ok());
     // Otherwise the browser would choose another one.
@@ -72,7 +72,7 @@ fn content(operator: &Operator, title: &str, stored: Option<&ListedAlert>) -> Ma
     }
 }
 
-fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>) -> Markup {
+fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>) -> Html {
     let kind = match stored {
         Some(alert) if alert.query.is_some() => Kind::Query,
         Some(alert) if alert.condition.is_none() => Kind::NoData,
@@ -180,11 +180,11 @@ fn form(operator: &Operator, databases: &[String], stored: Option<&ListedAlert>)
 }
 
 /// An optional condition.
-fn sql_field(name: &str, example: &str, stored: Option<&str>) -> Markup {
+fn sql_field(name: &str, example: &str, stored: Option<&str>) -> Html {
     html! { textarea name=(name) rows="1" spellcheck="false" placeholder=(example) { (stored.unwrap_or_default()) } }
 }
 
-fn no_data_fields(stored: Option<&ListedAlert>) -> Markup {
+fn no_data_fields(stored: Option<&ListedAlert>) -> Html {
     let hours = stored.and_then(|alert| alert.hours.as_ref());
     html! {
         label {
@@ -216,7 +216,7 @@ fn no_data_fields(stored: Option<&ListedAlert>) -> Markup {
     }
 }
 
-fn query_fields(stored: Option<&ListedAlert>) -> Markup {
+fn query_fields(stored: Option<&ListedAlert>) -> Html {
     let query = stored.and_then(|alert| alert.query.as_ref());
     let every = query.map_or_else(|| "1m".to_owned(), |query| duration_text(query.every_ms));
     html! {
@@ -253,7 +253,7 @@ fn query_fields(stored: Option<&ListedAlert>) -> Markup {
 }
 
 /// The list is live, so that an integration that is created in another tab appears in it.
-fn notify(operator: &Operator, selected: Option<&str>) -> Markup {
+fn notify(operator: &Operator, selected: Option<&str>) -> Html {
     let metadata = operator.engine.metadata();
     let privileges = metadata.privileges(&operator.session.user);
     let usable = metadata

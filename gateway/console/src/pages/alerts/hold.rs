@@ -1,7 +1,7 @@
 //! Silences, pauses and resumes an alert.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Zone;
 use model::alert::HoldKind;
 use query::ast::{At, HoldEnd, RuleStatement, Statement};
@@ -23,7 +23,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Alerts, TITLE, content)
 }
 
-fn content(alert: &ListedAlert, zone: Zone) -> Markup {
+fn content(alert: &ListedAlert, zone: Zone) -> Html {
     let is_paused = alert.hold.is_some_and(|hold| hold.kind == HoldKind::Paused);
     let until = alert.hold.and_then(|hold| hold.until_ms).map(|ms| format::time(ms, zone).replace(' ', "T"));
     html! {

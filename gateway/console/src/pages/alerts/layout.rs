@@ -1,7 +1,7 @@
 //! The tabs and small parts that these pages share.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::rules::Severity;
 use services::ListedAlarm;
 
@@ -30,7 +30,7 @@ impl Tab {
     }
 
     /// The page of this tab.
-    pub fn page(self, operator: &Operator, content: &Markup) -> Response {
+    pub fn page(self, operator: &Operator, content: &Html) -> Response {
         let content = html! {
             @if self == Self::Alarms && !Navigation::of(operator).has_database { h1 { "Alarms" } } @else {
                 h1 { "Alerts and alarms" }
@@ -57,7 +57,7 @@ pub(in crate::pages) const fn severity_label(severity: Severity) -> (Tone, &'sta
 }
 
 /// `plant.boiler1`, or `plant: host=a` if tags stand for the table's name.
-pub(in crate::pages) fn series_label(listed: &ListedAlarm) -> Markup {
+pub(in crate::pages) fn series_label(listed: &ListedAlarm) -> Html {
     let originator = &listed.alarm.originator;
     let separator = if listed.series == originator.name { "." } else { ": " };
     html! {
@@ -72,7 +72,7 @@ pub(super) fn time_of_day(minute: u16) -> String {
 }
 
 /// An `option` for each severity.
-pub(super) fn severity_options(selected: Option<Severity>) -> Markup {
+pub(super) fn severity_options(selected: Option<Severity>) -> Html {
     html! {
         @for choice in Severity::ALL {
             option value=(choice.name()) selected[selected == Some(choice)] { (severity_label(choice).1) }

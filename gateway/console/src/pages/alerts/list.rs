@@ -1,7 +1,7 @@
 //! Lists and drops alerts.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::alert::{HoldKind, duration_text};
 use model::cold::ColdSort as _;
 use model::{Result, Zone};
@@ -38,7 +38,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Alerts.page(&operator, &content)
 }
 
-async fn list(operator: &Operator) -> Result<Markup> {
+async fn list(operator: &Operator) -> Result<Html> {
     let mut alerts = in_time(operator.services.rules.list_alerts(&operator.session)).await?;
     if alerts.is_empty() {
         let next_step = html! {
@@ -76,7 +76,7 @@ fn state(alert: &ListedAlert) -> (Tone, &'static str) {
     }
 }
 
-fn row(alert: &ListedAlert, user: &str, is_super: bool, zone: Zone) -> Markup {
+fn row(alert: &ListedAlert, user: &str, is_super: bool, zone: Zone) -> Html {
     let (name, (tone, state)) = (alert.name.as_str(), state(alert));
     let question = format!("Drop the alert {name}? Its active alarms are cleared.");
     let drop = Action { label: "Drop", path: DROP, fields: &[("name", name)], confirm: Some(&question) };
@@ -141,7 +141,7 @@ fn row(alert: &ListedAlert, user: &str, is_super: bool, zone: Zone) -> Markup {
 }
 
 /// What raises its alarms.
-fn when(alert: &ListedAlert) -> Markup {
+fn when(alert: &ListedAlert) -> Html {
     html! {
         @match (&alert.query, &alert.condition) {
             (Some(query), _) => {

@@ -1,7 +1,7 @@
 //! Suggests tables and columns while the form of an alert is filled in.
 
 use engine::{TableSearch, TableSet, TableType};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
 
@@ -55,7 +55,7 @@ pub(super) async fn suggest(operator: Operator) -> Reply {
 }
 
 /// A button for each column after the timestamp, and for each tag.
-async fn columns(operator: &Operator, table: ObjectName, dialect: SqlDialect) -> Result<Markup> {
+async fn columns(operator: &Operator, table: ObjectName, dialect: SqlDialect) -> Result<Html> {
     let rows = in_time(Box::pin(operator.rows(Statement::Describe(table)))).await?.rows;
     let hidden = rows.len().saturating_sub(1 + COLUMNS_MAX);
     Ok(html! {

@@ -1,6 +1,6 @@
 //! The alarm panel: the alarms that the viewer may read, the active ones first.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::alert::Details;
 use model::{Result, Zone};
 use services::{AlarmFilter, ListedAlarm};
@@ -12,7 +12,7 @@ use crate::web::Operator;
 const ACTIVE_MAX: usize = 100;
 const CLEARED_MAX: usize = 20;
 
-pub(super) async fn show(operator: &Operator, zone: Zone) -> Result<Markup> {
+pub(super) async fn show(operator: &Operator, zone: Zone) -> Result<Html> {
     // One more shows that the list is cut.
     let active = newest(operator, &["ACTIVE_UNACK", "ACTIVE_ACK"], ACTIVE_MAX + 1).await?;
     let cleared = newest(operator, &["CLEARED_UNACK", "CLEARED_ACK"], CLEARED_MAX + 1).await?;
@@ -24,7 +24,7 @@ async fn newest(operator: &Operator, statuses: &[&str], count: usize) -> Result<
     operator.services.rules.list_alarms(&operator.session, filter, 0..count).await
 }
 
-fn render(active: &[ListedAlarm], cleared: &[ListedAlarm], zone: Zone) -> Markup {
+fn render(active: &[ListedAlarm], cleared: &[ListedAlarm], zone: Zone) -> Html {
     if active.is_empty() && cleared.is_empty() {
         return ui::empty("No alarms", "You see those of the tables that you may read.");
     }
@@ -45,7 +45,7 @@ fn render(active: &[ListedAlarm], cleared: &[ListedAlarm], zone: Zone) -> Markup
     }
 }
 
-fn row(listed: &ListedAlarm, zone: Zone) -> Markup {
+fn row(listed: &ListedAlarm, zone: Zone) -> Html {
     let alarm = &listed.alarm;
     let ((tone, severity), is_active) = (severity_label(alarm.severity), alarm.clear_ms.is_none());
     let reading = serde_json::from_str::<Details>(&alarm.details).ok().map(|details| details.text);

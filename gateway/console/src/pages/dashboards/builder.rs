@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use engine::{TableSearch, TableSet};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::series::is_generated_name;
 use model::{Result, SqlDialect};
 use query::ast::ObjectName;
@@ -43,7 +43,7 @@ pub(super) async fn choices(operator: Operator, Extension(slots): Extension<Arc<
     Ok(fragment(slots.run(&operator, Box::pin(render(&operator))).await?))
 }
 
-async fn render(operator: &Operator) -> Result<Markup> {
+async fn render(operator: &Operator) -> Result<Html> {
     let params = &operator.params;
     let chosen = params.parse("table", "one of the tables that the page offers", |text| {
         serde_json::from_str::<(String, String)>(text).ok()
@@ -70,7 +70,7 @@ async fn has_generated_names(operator: &Operator, table: &Table) -> Result<bool>
     Ok(rows.first().is_some_and(|row| is_generated_name(row.text(TBNAME))))
 }
 
-fn table_selector(names: &[ObjectName]) -> Markup {
+fn table_selector(names: &[ObjectName]) -> Html {
     html! {
         label {
             "Table"
@@ -185,7 +185,7 @@ impl<'a> Choice<'a> {
         }
     }
 
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         html! {
             label data-sql=(self.sql()) data-title=(self.column.name) {
                 "Column"

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::response::Response;
 use gateway_http::{Departure, Params};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::document::NAME_BYTES_MAX;
 use model::{Result, SqlDialect, Zone};
@@ -32,7 +32,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Dashboards, title, content)
 }
 
-async fn render(operator: &Operator, title: &str) -> Result<Markup> {
+async fn render(operator: &Operator, title: &str) -> Result<Html> {
     let params = &operator.params;
     let stored = match params.get("id") {
         Some(_) => Some(Stored::find(operator, params).await?),
@@ -89,7 +89,7 @@ async fn render(operator: &Operator, title: &str) -> Result<Markup> {
 }
 
 /// Offers the dashboards that the user may change, the last changed one first.
-async fn target_choice(operator: &Operator) -> Result<Markup> {
+async fn target_choice(operator: &Operator) -> Result<Html> {
     let Operator { engine, session, .. } = operator;
     let mut documents = engine.documents(session, KIND).await?;
     documents.retain(|document| engine.may_change_document(session, document));
@@ -112,7 +112,7 @@ async fn target_choice(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn query_fields(operator: &Operator, panel: &Panel) -> Markup {
+fn query_fields(operator: &Operator, panel: &Panel) -> Html {
     let mut databases = operator.engine.database_names(&operator.session);
     databases.extend(panel.database.clone().filter(|name| !databases.contains(name)));
     let modes = [(SqlDialect::Tdengine, "TDengine"), (SqlDialect::Standard, "Standard")];
@@ -149,7 +149,7 @@ fn query_fields(operator: &Operator, panel: &Panel) -> Markup {
     }
 }
 
-fn display_fields(panel: &Panel) -> Markup {
+fn display_fields(panel: &Panel) -> Html {
     html! {
         div.fields {
             label { "Title" input name="title" value=(panel.title) maxlength=(TITLE_CHARS_MAX) autocomplete="off"; }
@@ -173,7 +173,7 @@ fn display_fields(panel: &Panel) -> Markup {
 }
 
 /// Has a row for each possible step. One without a value is not used.
-fn threshold_fields(thresholds: &Thresholds) -> Markup {
+fn threshold_fields(thresholds: &Thresholds) -> Html {
     let options = |chosen: Colour| {
         html! {
             @for (colour, label) in Colour::ALL { option value=(colour.name()) selected[colour == chosen] { (label) } }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::response::{IntoResponse as _, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::document::NAME_BYTES_MAX;
 use model::{Code, Result};
 
@@ -28,7 +28,7 @@ pub(super) async fn page(operator: Operator, Extension(slots): Extension<Arc<Slo
     operator.page(Section::Dashboards, "Dashboards", content)
 }
 
-async fn render(operator: &Operator) -> Result<Markup> {
+async fn render(operator: &Operator) -> Result<Html> {
     let documents = operator.engine.documents(&operator.session, KIND).await?;
     let rows = html! {
         @for document in &documents {
@@ -61,7 +61,7 @@ async fn render(operator: &Operator) -> Result<Markup> {
 }
 
 /// What the user can do without a dashboard.
-fn first_steps(operator: &Operator) -> Markup {
+fn first_steps(operator: &Operator) -> Html {
     let (engine, session) = (&operator.engine, &operator.session);
     let mut names = engine.database_names(session);
     names.retain(|name| !internal::is_database(name) && engine.read_scope(session, name).is_ok());
@@ -83,7 +83,7 @@ fn first_steps(operator: &Operator) -> Markup {
     }
 }
 
-fn create_form() -> Markup {
+fn create_form() -> Html {
     html! {
         form.card.stack method="post" action=(CREATE) aria-label="New dashboard" {
             h2 { "New dashboard" }
@@ -97,7 +97,7 @@ fn create_form() -> Markup {
     }
 }
 
-fn import_form() -> Markup {
+fn import_form() -> Html {
     html! {
         form.card.stack #import method="post" action=(IMPORT) aria-label="Import" {
             h2 { "Import" }

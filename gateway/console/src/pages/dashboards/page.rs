@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::document::Document;
 use model::{Precision, Result, format_timestamp};
 
@@ -21,7 +21,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     }
 }
 
-fn render(operator: &Operator, document: &Document) -> Result<Markup> {
+fn render(operator: &Operator, document: &Document) -> Result<Html> {
     let may_change = operator.engine.may_change_document(&operator.session, document);
     let definition = match Definition::parse(&document.body) {
         Ok(definition) => definition,
@@ -68,7 +68,7 @@ fn render(operator: &Operator, document: &Document) -> Result<Markup> {
     })
 }
 
-fn heading(document: &Document, actions: &Markup) -> Markup {
+fn heading(document: &Document, actions: &Html) -> Html {
     html! {
         div.heading {
             h1 { (document.name) }
@@ -77,7 +77,7 @@ fn heading(document: &Document, actions: &Markup) -> Markup {
     }
 }
 
-fn controls(document: &Document, selection: &Selection, now_ms: i64) -> Markup {
+fn controls(document: &Document, selection: &Selection, now_ms: i64) -> Html {
     let zone = selection.zone;
     let period = selection.range.period(now_ms, zone);
     let local = |ms: i64| format_timestamp(ms, Precision::Ms, zone).split('.').next().map(str::to_owned);
@@ -112,7 +112,7 @@ struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    fn render(&self, may_change: bool) -> Markup {
+    fn render(&self, may_change: bool) -> Html {
         let panel = self.panel;
         html! {
             section.card.panel.(panel.width.name()) aria-label=(panel.title) data-kind=(panel.kind.name()) data-key=(self.key())
@@ -135,7 +135,7 @@ impl Frame<'_> {
         }
     }
 
-    fn options(&self) -> Markup {
+    fn options(&self) -> Html {
         // Only a single value fits a narrow panel.
         let is_offered = |width: Width| {
             width != self.panel.width && (width != Width::Narrow || self.panel.kind == Kind::Value)

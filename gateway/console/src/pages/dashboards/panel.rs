@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use engine::{Outcome, ResultStream, StatementContext};
 use gateway_http::plain_arrays;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Error, Precision, Result, Zone, parse_timestamp, quote_name};
 use query::ast::Statement;
 
@@ -28,7 +28,7 @@ use crate::web::{Operator, Reply, fragment};
 /// A panel's content.
 pub(super) struct Shown {
     pub kind: Kind,
-    pub markup: Markup,
+    pub markup: Html,
     /// Whether the range has replaced the query's own conditions on time.
     pub replaces_bounds: bool,
 }
@@ -174,7 +174,7 @@ async fn read(
 
 /// Says which controls of the dashboard do not apply to a panel, or only to a part of its query, and what becomes
 /// of the query's own conditions on time.
-fn unfollowed(shape: &Shape, tag: Option<&str>) -> Markup {
+fn unfollowed(shape: &Shape, tag: Option<&str>) -> Html {
     let range = shape.supplied.is_none().then_some(("the time range", &shape.range));
     let controls = range.into_iter().chain(tag.map(|tag| (tag, &shape.tag)));
     let (ignored, followed): (Vec<_>, Vec<_>) = controls.partition(|(_, reach)| reach.limited.is_empty());
@@ -207,7 +207,7 @@ async fn newest_ms(operator: &Operator, table: &Table) -> Option<i64> {
 }
 
 /// Offers a period of the same length that has the table's newest row.
-fn empty_period(period: Period, newest_ms: Option<i64>, zone: Zone) -> Markup {
+fn empty_period(period: Period, newest_ms: Option<i64>, zone: Zone) -> Html {
     let next_step = match newest_ms.filter(|ms| !period.contains(*ms)) {
         Some(ms) => html! {
             p { "The table's newest row is from " (format::time(ms, zone)) "." }

@@ -1,7 +1,7 @@
 //! What a viewer has chosen. It is kept in the URL, so that a link shows the same.
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Result, Zone};
 
 use super::definition::Definition;
@@ -58,7 +58,7 @@ impl Selection {
         params
     }
 
-    pub fn range_options(&self) -> Markup {
+    pub fn range_options(&self) -> Html {
         html! {
             @for range in self.range.choices() {
                 option value=(range) selected[range == self.range] { (range.label(self.zone)) }
@@ -66,7 +66,7 @@ impl Selection {
         }
     }
 
-    pub fn refresh_options(&self) -> Markup {
+    pub fn refresh_options(&self) -> Html {
         html! {
             @for refresh in self.refresh.choices() {
                 option value=(refresh) selected[refresh == self.refresh] { (refresh.label()) }

@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::http::header::CONTENT_DISPOSITION;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 use model::document::{Document, NAME_BYTES_MAX};
 use model::{Error, Result};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -25,7 +25,7 @@ pub(super) async fn page(operator: Operator, Extension(slots): Extension<Arc<Slo
     operator.page(Section::Dashboards, "Dashboard settings", content)
 }
 
-async fn render(operator: &Operator) -> Result<Markup> {
+async fn render(operator: &Operator) -> Result<Html> {
     let Stored { document, definition } = Stored::find(operator, &operator.params).await?;
     let viewed = Selection::of(&operator.params, &definition, operator.zone)?;
     let saved =
@@ -93,10 +93,10 @@ pub(super) async fn export(operator: Operator) -> Reply {
     Ok(response)
 }
 
-pub(super) fn delete_button(document: &Document) -> Markup {
+pub(super) fn delete_button(document: &Document) -> Html {
     let (id, question) =
         (document.id.to_string(), format!("Delete the dashboard {} and its panels?", document.name));
-    Action { label: "Delete", path: DELETE, fields: &[("id", &id)], confirm: Some(&question) }.render()
+    Action { label: "Delete", path: DELETE, fields: &[("id", &id)], confirm: Some(&question) }.to_html()
 }
 
 pub(super) async fn delete(operator: Operator, form: Form) -> Reply {

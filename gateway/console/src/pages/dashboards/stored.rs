@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::document::{Document, DocumentDraft, DocumentKind};
 use model::{Code, Error, Result};
 
@@ -93,14 +93,14 @@ pub(super) fn link(path: &str, document: &Document, params: &[(&str, String)]) -
 }
 
 /// The fields by which a form names the revision that it changes.
-pub(super) fn identity(document: &Document) -> Markup {
+pub(super) fn identity(document: &Document) -> Html {
     html! {
         input type="hidden" name="id" value=(document.id);
         input type="hidden" name="revision" value=(document.revision);
     }
 }
 
-pub(super) fn breadcrumb(document: Option<&Document>, params: &[(&str, String)]) -> Markup {
+pub(super) fn breadcrumb(document: Option<&Document>, params: &[(&str, String)]) -> Html {
     html! {
         div.breadcrumb {
             a href=(Section::Dashboards.path()) { "Dashboards" }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Extension;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::{Result, quote_name};
 use query::ast::{ObjectName, relations_named};
@@ -29,7 +29,7 @@ pub(super) async fn selector(operator: Operator, Extension(slots): Extension<Arc
     Ok(fragment(slots.run(&operator, Box::pin(render(&operator, &stored.definition, &selection))).await?))
 }
 
-async fn render(operator: &Operator, definition: &Definition, selection: &Selection) -> Result<Markup> {
+async fn render(operator: &Operator, definition: &Definition, selection: &Selection) -> Result<Html> {
     let tables = readable_tables(operator, definition).await;
     let (tag, value) = (selection.tag.as_deref(), selection.value.as_deref());
     let names = names(&tables, tag);

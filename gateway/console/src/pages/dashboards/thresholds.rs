@@ -1,6 +1,6 @@
 //! The colours that a panel gives to ranges of values.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Result};
 use query::plan::OutputColumn;
 use serde::{Deserialize, Serialize};
@@ -106,7 +106,7 @@ impl Thresholds {
     }
 
     /// Names the chosen columns that a result lacks, because their values would look unremarkable.
-    pub fn missing_note(&self, result: &[OutputColumn]) -> Markup {
+    pub fn missing_note(&self, result: &[OutputColumn]) -> Html {
         let is_missing =
             |chosen: &&str| !result.iter().any(|column| column.name.eq_ignore_ascii_case(chosen));
         let missing = Vec::from_iter(self.columns.iter().map(String::as_str).filter(is_missing));
@@ -136,7 +136,7 @@ impl Thresholds {
     }
 
     /// Says which values each colour and its mark stand for.
-    pub fn key(&self) -> Markup {
+    pub fn key(&self) -> Html {
         let bounds = || self.steps.iter().map(|step| Some(number(step.value())));
         let colours = std::iter::once(self.base).chain(self.steps.iter().map(|step| step.colour));
         let ranges = std::iter::once(None).chain(bounds()).zip(bounds().chain([None]));

@@ -1,7 +1,7 @@
 //! The open MQTT connections of this node.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use services::MqttConnection;
 
@@ -16,7 +16,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Connections.page(&operator, html! {}, content(&operator)).await
 }
 
-fn content(operator: &Operator) -> Result<Markup> {
+fn content(operator: &Operator) -> Result<Html> {
     let (mut all, search) = (operator.services.mqtt.connections(&operator.session)?, Search::of(operator));
     all.retain(|it| search.finds([&*it.client_id, login(it).1, it.address.to_string().as_str()]));
     let pager = Pager::new(&operator.params, "page", all.len());
@@ -45,7 +45,7 @@ fn login(connection: &MqttConnection) -> (&'static str, &str) {
     }
 }
 
-fn row(operator: &Operator, connection: &MqttConnection) -> Markup {
+fn row(operator: &Operator, connection: &MqttConnection) -> Html {
     let ((kind, name), publisher) = (login(connection), &connection.publisher);
     html! {
         tr {

@@ -1,7 +1,7 @@
 //! The tabs and the small parts that these pages share.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Result};
 
 use crate::ui::{self, Section, Tone, format};
@@ -64,7 +64,7 @@ impl Tab {
     }
 
     /// The title with the page's `actions`, and the user's tabs if she has several.
-    pub fn heading(self, operator: &Operator, actions: &Markup) -> Markup {
+    pub fn heading(self, operator: &Operator, actions: &Html) -> Html {
         let user = Navigation::of(operator);
         let tabs = Vec::from_iter(Self::ALL.into_iter().filter(|tab| *tab == self || tab.is_offered(user)));
         html! {
@@ -80,12 +80,7 @@ impl Tab {
     }
 
     /// The page of a tab about the MQTT listener. It keeps `content` current.
-    pub(super) async fn page(
-        self,
-        operator: &Operator,
-        actions: Markup,
-        content: Result<Markup>,
-    ) -> Response {
+    pub(super) async fn page(self, operator: &Operator, actions: Html, content: Result<Html>) -> Response {
         let content = match content {
             Ok(content) => {
                 let listeners = operator.services.mqtt.relay().listeners().await;
@@ -106,13 +101,13 @@ impl Tab {
     }
 
     /// Leads from the page of one entry back to this tab.
-    pub(super) fn breadcrumb(self) -> Markup {
+    pub(super) fn breadcrumb(self) -> Html {
         html! { nav.breadcrumb aria-label="Breadcrumb" { a href=(self.path()) { (self.label()) } } }
     }
 }
 
 /// Where devices connect, or how to turn the listener on.
-pub(super) fn listener_state(listeners: &[String]) -> Markup {
+pub(super) fn listener_state(listeners: &[String]) -> Html {
     if listeners.is_empty() {
         return ui::notice(
             Tone::Warning,
@@ -170,7 +165,7 @@ impl Search {
     }
 
     /// The number of entries that were found, and the search box.
-    pub fn bar(operator: &Operator, count: usize, noun: &str, placeholder: &str) -> Markup {
+    pub fn bar(operator: &Operator, count: usize, noun: &str, placeholder: &str) -> Html {
         html! {
             div.heading {
                 h2 { (format::count(count as u64)) " " (noun) @if count != 1 { "s" } }
@@ -183,13 +178,13 @@ impl Search {
         }
     }
 
-    pub fn no_match() -> Markup {
+    pub fn no_match() -> Html {
         ui::empty("Nothing matches", html! { a href="?" { "Show all" } })
     }
 }
 
 /// `3 min 20 s ago`, with the time as its tooltip.
-pub(super) fn ago(operator: &Operator, unix_ms: Option<i64>) -> Markup {
+pub(super) fn ago(operator: &Operator, unix_ms: Option<i64>) -> Html {
     let Some(unix_ms) = unix_ms else { return html! { span.muted { "–" } } };
     let age_ms = u64::try_from(operator.now_ms().saturating_sub(unix_ms)).ok();
     let time = format::time(unix_ms, operator.zone);
@@ -215,7 +210,7 @@ pub(super) fn query_href(sql: &str) -> String {
 }
 
 /// The field for a database, which the form creates if it is missing.
-pub(super) fn database_field(databases: &[String], value: &str) -> Markup {
+pub(super) fn database_field(databases: &[String], value: &str) -> Html {
     html! {
         label {
             "Database"

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Result, quote_text};
 use query::parser::parse;
 
@@ -18,7 +18,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Devices, TITLE, content(&operator, &listeners))
 }
 
-fn content(operator: &Operator, listeners: &[String]) -> Result<Markup> {
+fn content(operator: &Operator, listeners: &[String]) -> Result<Html> {
     let (devices, databases) =
         (operator.services.mqtt.devices(&operator.session)?, statements::databases(operator));
     let newest = devices.iter().max_by_key(|device| device.created_ms);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use engine::Engine;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use query::ast::MqttStatement;
 use services::{DEVICE_TAG, MqttDevice};
@@ -26,7 +26,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Registered.page(&operator, actions, content).await
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let mqtt = &operator.services.mqtt;
     let (mut devices, search) = (mqtt.devices(&operator.session)?, Search::of(operator));
     if devices.is_empty() {
@@ -84,7 +84,7 @@ impl Registry {
         devices.find(|device| device.database == database).cloned()
     }
 
-    pub fn state(&self, device: &MqttDevice) -> Markup {
+    pub fn state(&self, device: &MqttDevice) -> Html {
         match &device.gateway {
             Some(gateway) => html! { span.muted { "Through " (gateway) } },
             None if self.connected.contains(&device.name) => ui::badge(Tone::Good, "Connected"),
@@ -95,7 +95,7 @@ impl Registry {
     }
 
     /// Leads to the devices that the page's search finds. Those that have sent nothing have no table yet.
-    pub fn link(&self, operator: &Operator) -> Markup {
+    pub fn link(&self, operator: &Operator) -> Html {
         let search = Search::of(operator);
         let count =
             self.engine.metadata().mqtt().devices().filter(|device| is_found(&search, device)).count();
@@ -114,7 +114,7 @@ impl Registry {
     }
 }
 
-fn none_yet(mappings: usize) -> Markup {
+fn none_yet(mappings: usize) -> Html {
     html! {
         (ui::empty("No registered devices", html! {
             @if mappings == 0 { "Choose how your readings arrive." } @else {
@@ -126,7 +126,7 @@ fn none_yet(mappings: usize) -> Markup {
     }
 }
 
-pub(super) fn ways_in() -> Markup {
+pub(super) fn ways_in() -> Html {
     html! {
         div.ways-in {
             a.card href=(mapping::NEW) {
@@ -185,7 +185,7 @@ async fn newest_rows(operator: &Operator, devices: &[Arc<MqttDevice>]) -> HashMa
     newest
 }
 
-fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest: Option<&Newest>) -> Markup {
+fn row(operator: &Operator, device: &MqttDevice, state: &Html, newest: Option<&Newest>) -> Html {
     let name = &device.name;
     html! {
         tr data-key=(name) {
@@ -202,7 +202,7 @@ fn row(operator: &Operator, device: &MqttDevice, state: &Markup, newest: Option<
     }
 }
 
-pub(super) fn actions(device: &MqttDevice) -> Markup {
+pub(super) fn actions(device: &MqttDevice) -> Html {
     let (name, fields) = (&device.name, [("name", device.name.as_str())]);
     let replace = format!("Give {name} a new token? The old one stops working at once.");
     let others = if device.is_gateway { " The devices that it has added are dropped too." } else { "" };

@@ -1,7 +1,7 @@
 //! The persistent MQTT sessions.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use query::ast::{MqttStatement, SessionOwner, Show, ShowMqtt, Statement};
 
@@ -19,7 +19,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Sessions.page(&operator, html! {}, content).await
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let search = Search::of(operator);
     let like = (!search.is_empty()).then(|| search.pattern());
     let all = operator.rows(Statement::Show(Show::Mqtt(ShowMqtt::Sessions { like }))).await?;
@@ -42,7 +42,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn row(session: &Row) -> Markup {
+fn row(session: &Row) -> Html {
     let fields = ["client_id", "owner_type", "owner"].map(|column| (column, session.text(column)));
     let [(_, id), (_, kind), (_, owner)] = fields;
     let kind = match kind {

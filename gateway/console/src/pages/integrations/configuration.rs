@@ -1,6 +1,6 @@
 //! A saved configuration, with the labels of the form.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::ui;
 
 const VALUE_CHARS_MAX: usize = 300;
 
-pub(super) fn render(stored: &Stored) -> Markup {
+pub(super) fn render(stored: &Stored) -> Html {
     let configuration = Value::from(stored.form().settings(&stored.entity));
     let mut settings = Vec::new();
     push_leaves(&[], &configuration, &mut settings);

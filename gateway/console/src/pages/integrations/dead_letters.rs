@@ -1,6 +1,6 @@
 //! The Dead letters tab: the messages that were given up, newest first, and the button that sends them again.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::integration::Direction;
 use query::ast::Limit;
@@ -18,7 +18,7 @@ const SOURCE_HEADINGS: [&str; 6] =
 const PREVIEW_CHARS: usize = 90;
 
 /// Only the count is live. A page of payloads can have 3 MB, and must not move while someone reads it.
-pub(super) async fn tab(operator: &Operator, stored: &Stored, is_refresh: bool) -> Markup {
+pub(super) async fn tab(operator: &Operator, stored: &Stored, is_refresh: bool) -> Html {
     let integrations = &operator.services.integrations;
     let (total, retrying) = tokio::join!(
         integrations.count_dead_letters(&operator.session, stored.id),
@@ -58,7 +58,7 @@ pub(super) async fn retry(operator: Operator, form: Form) -> Reply {
     Ok(navigate(None, &format!("Retry: {retry}.")))
 }
 
-async fn list(operator: &Operator, stored: &Stored, total: u64) -> Result<Markup> {
+async fn list(operator: &Operator, stored: &Stored, total: u64) -> Result<Html> {
     if total == 0 {
         let next_step = match stored.direction {
             Direction::Sink => {
@@ -77,7 +77,7 @@ async fn list(operator: &Operator, stored: &Stored, total: u64) -> Result<Markup
     Ok(html! { (ui::table("Dead letters", headings, rows)) (pager.links()) })
 }
 
-fn entry(row: &Row) -> Markup {
+fn entry(row: &Row) -> Html {
     let payload = row.text("message");
     html! {
         tr {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::integration::Direction;
 use model::mqtt::MESSAGES_TOPIC;
@@ -40,7 +40,7 @@ async fn content(
     direction: Direction,
     history: &History,
     is_refresh: bool,
-) -> Result<Markup> {
+) -> Result<Html> {
     let stored = Stored::read(operator, direction, operator.params.required("name")?).await?;
     let (all, id) = (operator.show(Pages::of(direction).list_sql).await?.rows, stored.id.to_string());
     let row = all.iter().find(|row| row.text("id") == id);
@@ -68,7 +68,7 @@ async fn content(
     })
 }
 
-fn buttons(operator: &Operator, direction: Direction, row: &Row) -> Markup {
+fn buttons(operator: &Operator, direction: Direction, row: &Row) -> Html {
     let name = row.text("name");
     let fields = [("name", name)];
     let action = |label, path| Action { label, path, fields: &fields, confirm: None };
@@ -92,7 +92,7 @@ fn buttons(operator: &Operator, direction: Direction, row: &Row) -> Markup {
     }
 }
 
-fn notices(direction: Direction, row: &Row) -> Markup {
+fn notices(direction: Direction, row: &Row) -> Html {
     let (state, reason) = (State::of(row), row.text("reason"));
     let expiry = if direction == Direction::Sink { row.text("backlog_expires") } else { "" };
     html! {
@@ -115,7 +115,7 @@ fn notices(direction: Direction, row: &Row) -> Markup {
     }
 }
 
-fn counters(direction: Direction, row: &Row) -> Markup {
+fn counters(direction: Direction, row: &Row) -> Html {
     let since = if row.count("processed").is_some() { "since it last started" } else { "not running" };
     let (lag, backlog) = match direction {
         Direction::Source => {
@@ -138,7 +138,7 @@ fn counters(direction: Direction, row: &Row) -> Markup {
     }
 }
 
-fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) -> Markup {
+fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) -> Html {
     let (source, group) = (Source::of(&stored.entity), stored.id.group());
     let topics = match (source.is_mqtt, source.is_alerts) {
         (true, _) => vec![MESSAGES_TOPIC],
@@ -168,7 +168,7 @@ fn overview(operator: &Operator, history: &History, stored: &Stored, row: &Row) 
     }
 }
 
-fn source_overview(operator: &Operator, stored: &Stored, row: &Row) -> Markup {
+fn source_overview(operator: &Operator, stored: &Stored, row: &Row) -> Html {
     let flow = html! {
         dt { "Reads" } dd { code { (row.text("reads")) } }
         dt { "Writes to" } dd { code { (row.text("target")) } }
@@ -182,7 +182,7 @@ fn source_overview(operator: &Operator, stored: &Stored, row: &Row) -> Markup {
     }
 }
 
-fn inputs(stored: &Stored, has_group: bool) -> Markup {
+fn inputs(stored: &Stored, has_group: bool) -> Html {
     let (source, group) = (Source::of(&stored.entity), stored.id.group());
     html! {
         dt { @if source.is_mqtt { "MQTT filters" } @else if source.is_alerts { "Source" } @else { "Topics" } }
@@ -204,7 +204,7 @@ fn inputs(stored: &Stored, has_group: bool) -> Markup {
 }
 
 /// `flow` are the entries that say what it reads and writes.
-fn details(operator: &Operator, stored: &Stored, row: &Row, flow: &Markup) -> Markup {
+fn details(operator: &Operator, stored: &Stored, row: &Row, flow: &Html) -> Html {
     let executors = row.text("executors");
     let created_ms = stored.entity.get("createdTime").and_then(Value::as_i64);
     html! {
@@ -219,7 +219,7 @@ fn details(operator: &Operator, stored: &Stored, row: &Row, flow: &Markup) -> Ma
     }
 }
 
-fn skip_form(name: &str) -> Markup {
+fn skip_form(name: &str) -> Html {
     let question = format!(
         "Skip waiting messages of the integration {name}? They are never delivered and do not become dead letters."
     );

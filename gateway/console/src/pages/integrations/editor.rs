@@ -2,7 +2,7 @@
 
 use axum::Extension;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::integration::{Direction, SinkType};
 use model::{Code, Error, Result};
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ pub(super) async fn edit_page(operator: Operator, Extension(direction): Extensio
     operator.page(Pages::of(direction).section, &format!("Edit {}", direction.noun()), content)
 }
 
-fn new_content(operator: &Operator, direction: Direction) -> Result<Markup> {
+fn new_content(operator: &Operator, direction: Direction) -> Result<Html> {
     let Some(name) = operator.params.get("type") else {
         let choice = if direction == Direction::Sink { "where to send" } else { "where to read" };
         let content = html! {
@@ -38,7 +38,7 @@ fn new_content(operator: &Operator, direction: Direction) -> Result<Markup> {
     Ok(titled(operator, direction, &title, editor(operator, direction, sink, None)))
 }
 
-async fn edit_content(operator: &Operator, direction: Direction) -> Result<Markup> {
+async fn edit_content(operator: &Operator, direction: Direction) -> Result<Html> {
     let stored = Stored::read(operator, direction, operator.params.required("name")?).await?;
     let editor = editor(operator, direction, stored.sink, Some(&stored));
     Ok(titled(operator, direction, &format!("Edit {}", stored.name), editor))
@@ -52,7 +52,7 @@ fn type_of(direction: Direction, name: &str) -> Result<SinkType> {
 }
 
 /// Names the missing privilege in place of `content`, if there is one.
-fn titled(operator: &Operator, direction: Direction, title: &str, content: Markup) -> Markup {
+fn titled(operator: &Operator, direction: Direction, title: &str, content: Html) -> Html {
     html! {
         div.integration-editor {
             (breadcrumb(direction))
@@ -65,7 +65,7 @@ fn titled(operator: &Operator, direction: Direction, title: &str, content: Marku
     }
 }
 
-fn editor(operator: &Operator, direction: Direction, sink: SinkType, stored: Option<&Stored>) -> Markup {
+fn editor(operator: &Operator, direction: Direction, sink: SinkType, stored: Option<&Stored>) -> Html {
     let topics = operator.engine.topics(&operator.session);
     let offered = topics.iter().filter(|topic| topic.may_subscribe && !internal::is_topic(topic));
     let topics = Vec::from_iter(offered.map(|topic| topic.info.name.as_str()));

@@ -1,6 +1,6 @@
 //! The Events tab: lifecycle events, statistics and errors, newest first.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Result, Zone};
 use serde_json::Value;
 use services::EventFilter;
@@ -13,7 +13,7 @@ const KINDS: [(&str, &str); 4] =
     [("", "All"), ("LC_EVENT", "Lifecycle"), ("STATS", "Statistics"), ("ERROR", "Errors")];
 
 /// An error stays inside the tab, because the events' vgroup can be offline while the integration runs.
-pub(super) async fn tab(operator: &Operator, stored: &Stored) -> Markup {
+pub(super) async fn tab(operator: &Operator, stored: &Stored) -> Html {
     let chosen = operator.params.get("kind").unwrap_or_default();
     let list = Box::pin(list(operator, stored)).await.unwrap_or_else(|error| ui::error(&error));
     html! {
@@ -29,7 +29,7 @@ pub(super) async fn tab(operator: &Operator, stored: &Stored) -> Markup {
     }
 }
 
-async fn list(operator: &Operator, stored: &Stored) -> Result<Markup> {
+async fn list(operator: &Operator, stored: &Stored) -> Result<Html> {
     let kind = operator.params.get("kind");
     let read = |offset: usize, limit: usize| {
         let (kind, offset, limit) = (kind.map(str::to_owned), offset as u64, limit as u64);
@@ -51,7 +51,7 @@ async fn list(operator: &Operator, stored: &Stored) -> Result<Markup> {
     Ok(html! { (ui::table("Events", &["Time", "Event", "Details", "Server"], rows)) (pager.links()) })
 }
 
-fn entry(event: &Value, zone: Zone) -> Markup {
+fn entry(event: &Value, zone: Zone) -> Html {
     let text = |pointer| event.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let count = |pointer| format::count(event.pointer(pointer).and_then(Value::as_u64).unwrap_or_default());
     let time_ms = event.get("createdTime").and_then(Value::as_i64).unwrap_or_default();

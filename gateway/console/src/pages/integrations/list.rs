@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::response::Response;
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::cold::ColdSort as _;
 use model::integration::Direction;
@@ -20,7 +20,7 @@ pub(super) async fn page(operator: Operator, Extension(direction): Extension<Dir
     operator.page(pages.section, pages.title, content(&operator, direction).await)
 }
 
-async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
+async fn content(operator: &Operator, direction: Direction) -> Result<Html> {
     let (pages, noun) = (Pages::of(direction), direction.noun());
     let purpose = match direction {
         Direction::Sink => "An integration forwards a topic or MQTT messages. Choose where to.",
@@ -57,7 +57,7 @@ async fn content(operator: &Operator, direction: Direction) -> Result<Markup> {
     })
 }
 
-fn filters(direction: Direction, params: &Params, all: &[Row]) -> Markup {
+fn filters(direction: Direction, params: &Params, all: &[Row]) -> Html {
     let (search, chosen) = (params.get("search").unwrap_or_default(), params.get("state"));
     let label =
         if direction == Direction::Sink { "Name, type or source" } else { "Name, type, topic or table" };
@@ -86,7 +86,7 @@ fn filters(direction: Direction, params: &Params, all: &[Row]) -> Markup {
     }
 }
 
-fn table(direction: Direction, params: &Params, all: &[Row]) -> Markup {
+fn table(direction: Direction, params: &Params, all: &[Row]) -> Html {
     let pages = Pages::of(direction);
     let (flow, columns, lag): (&[&str], &[&str], _) = match direction {
         Direction::Sink => (&["Source"], &["source"], "#Lag (writes)"),
@@ -121,7 +121,7 @@ fn table(direction: Direction, params: &Params, all: &[Row]) -> Markup {
 }
 
 /// `flow` are the columns that say what it reads and writes.
-fn entry(direction: Direction, flow: &[&str], row: &Row) -> Markup {
+fn entry(direction: Direction, flow: &[&str], row: &Row) -> Html {
     let (name, reason) = (row.text("name"), row.text("reason"));
     html! {
         tr data-key=(row.text("id")) {

@@ -14,7 +14,7 @@ mod stored;
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use gateway_http::Gateway;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::integration::Direction;
 
 use crate::ui::{self, Section};
@@ -94,7 +94,7 @@ fn detail_href(direction: Direction, name: &str) -> String {
     ui::href(Pages::of(direction).detail, &[("name", name)])
 }
 
-fn breadcrumb(direction: Direction) -> Markup {
+fn breadcrumb(direction: Direction) -> Html {
     let pages = Pages::of(direction);
     html! { div.breadcrumb { a href=(pages.section.path()) { (pages.title) } } }
 }

@@ -1,6 +1,6 @@
 //! The rows of SHOW INTEGRATIONS and SHOW SOURCES, as the lists and the pages show them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::integration::Direction;
 
 use crate::rows::Row;
@@ -49,13 +49,13 @@ impl State {
         }
     }
 
-    pub fn badge(self) -> Markup {
+    pub fn badge(self) -> Html {
         ui::badge(self.tone(), self.label())
     }
 }
 
 /// A counter of the executor. There is none while no executor runs the integration.
-pub(super) fn counter(row: &Row, column: &str) -> Markup {
+pub(super) fn counter(row: &Row, column: &str) -> Html {
     html! {
         @match row.count(column) {
             Some(count) => (format::count(count)),
@@ -64,7 +64,7 @@ pub(super) fn counter(row: &Row, column: &str) -> Markup {
     }
 }
 
-pub(super) fn lag(row: &Row) -> Markup {
+pub(super) fn lag(row: &Row) -> Html {
     html! {
         @match row.count("lag_versions") {
             Some(versions) => (format::count(versions)),
@@ -74,7 +74,7 @@ pub(super) fn lag(row: &Row) -> Markup {
 }
 
 /// The records that a source has still to read.
-pub(super) fn lag_records(row: &Row) -> Markup {
+pub(super) fn lag_records(row: &Row) -> Html {
     html! {
         @match row.count("lag_records") {
             Some(records) => (format::count(records)),
@@ -95,7 +95,7 @@ pub(super) fn lag_age(row: &Row) -> Option<String> {
 }
 
 /// The button that enables or disables the integration.
-pub(super) fn switch(direction: Direction, row: &Row) -> Markup {
+pub(super) fn switch(direction: Direction, row: &Row) -> Html {
     let name = row.text("name");
     let fields = [("name", name)];
     if State::of(row) == State::Disabled {

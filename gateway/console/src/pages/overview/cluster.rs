@@ -2,7 +2,7 @@
 
 use engine::{NodeOverview, VgroupOverview};
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 
 use super::facts::{Facts, counted, is_online};
@@ -14,7 +14,7 @@ use crate::ui::{self, Pager, Section, Tone, format};
 /// The vgroups after these are folded away.
 const VGROUPS_SHOWN: usize = 8;
 
-pub(super) fn nodes_card(facts: &Facts) -> Markup {
+pub(super) fn nodes_card(facts: &Facts) -> Html {
     let mut headings = vec!["Dnode", "Address", "State", "#Uptime", "#Leads", "#Replicas"];
     if facts.is_super {
         headings.extend(["#Data", "#WAL", "#File system", "#Memory", "#Memory budget"]);
@@ -23,7 +23,7 @@ pub(super) fn nodes_card(facts: &Facts) -> Markup {
     html! { section #nodes .card { h2 { "Nodes" } (ui::table("Nodes", &headings, rows)) } }
 }
 
-fn node_row(node: &NodeOverview, facts: &Facts) -> Markup {
+fn node_row(node: &NodeOverview, facts: &Facts) -> Html {
     let vgroups = &facts.cluster.vgroups;
     let led = vgroups.iter().filter(|vgroup| vgroup.leader == Some(node.id)).count();
     let replicas =
@@ -47,7 +47,7 @@ fn node_row(node: &NodeOverview, facts: &Facts) -> Markup {
     }
 }
 
-fn resource_cells(node: &NodeOverview) -> Markup {
+fn resource_cells(node: &NodeOverview) -> Html {
     let Some(load) = &node.load else { return html! { @for _ in 0..5 { td.number { "–" } } } };
     let usage = Usage::of(load);
     let budget = load.memory.storage_bytes_max.saturating_add(load.memory.query_bytes_max);
@@ -68,11 +68,11 @@ fn resource_cells(node: &NodeOverview) -> Markup {
     }
 }
 
-fn out_of(all: u64) -> Markup {
+fn out_of(all: u64) -> Html {
     html! { span.muted { " of " (format::bytes(all)) } }
 }
 
-fn bar(label: &str, used: u64, all: u64, tone: Tone) -> Markup {
+fn bar(label: &str, used: u64, all: u64, tone: Tone) -> Html {
     html! { progress.usage.(tone.class()) aria-label=(label) value=(used) max=(all) {} }
 }
 
@@ -81,7 +81,7 @@ fn or_dash(value: Option<u64>, text: fn(u64) -> String) -> String {
 }
 
 /// The filter stays outside the live region, so that a refresh does not disturb typing.
-pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Markup {
+pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Html {
     let filter = params.get("database").unwrap_or_default().trim();
     let wanted = filter.to_lowercase();
     let all = &facts.cluster.vgroups;
@@ -124,7 +124,7 @@ pub(super) fn vgroups_card(facts: &Facts, params: &Params) -> Markup {
     }
 }
 
-fn vgroup_table(label: &str, vgroups: &[&VgroupOverview], params: &Params) -> Markup {
+fn vgroup_table(label: &str, vgroups: &[&VgroupOverview], params: &Params) -> Html {
     let param = label.to_lowercase().replace(' ', "-");
     let pager = Pager::new(params, &param, vgroups.len());
     let headings = ["Vgroup", "Database", "State", "Leader", "Other replicas", "#Tables", "#Data", "#WAL"];
@@ -151,7 +151,7 @@ fn state(vgroup: &VgroupOverview) -> (Tone, &'static str) {
     }
 }
 
-fn vgroup_row(vgroup: &VgroupOverview) -> Markup {
+fn vgroup_row(vgroup: &VgroupOverview) -> Html {
     let (tone, state) = state(vgroup);
     let others = vgroup.replicas.iter().filter(|replica| Some(replica.dnode) != vgroup.leader);
     let others = Vec::from_iter(others.map(|replica| match replica.lag {

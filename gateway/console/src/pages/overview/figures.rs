@@ -1,6 +1,6 @@
 //! The row of figures and the charts.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Zone;
 use routing::DnodeLoad;
 
@@ -17,7 +17,7 @@ const FIRST_ROW: &str = "tidemark sql -s \"CREATE DATABASE power;
 /// The shortest time axis.
 const AXIS_MIN_MS: i64 = 30_000;
 
-pub(super) fn stats(facts: &Facts, ingest: &Ingest) -> Markup {
+pub(super) fn stats(facts: &Facts, ingest: &Ingest) -> Html {
     let loads = Vec::from_iter(facts.cluster.nodes.iter().filter_map(|node| node.load.as_ref()));
     html! {
         div.stats {
@@ -29,7 +29,7 @@ pub(super) fn stats(facts: &Facts, ingest: &Ingest) -> Markup {
     }
 }
 
-fn rate_stat(facts: &Facts, ingest: &Ingest) -> Markup {
+fn rate_stat(facts: &Facts, ingest: &Ingest) -> Html {
     let Some(rate) = ingest.rate else { return ui::stat("Ingest rate", "–", "Measuring") };
     let state = match ingest.last_rows_ms {
         _ if rate > 0.0 => "Mean of the last 10 s".to_owned(),
@@ -49,7 +49,7 @@ fn rate_text(rate: f64) -> String {
     format::count(format!("{rate:.0}").parse().unwrap_or(0))
 }
 
-fn disk_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
+fn disk_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Html {
     let data = loads.iter().map(|load| Usage::of(load).data_bytes).sum::<u64>();
     let wal = loads.iter().map(|load| Usage::of(load).wal_bytes).sum::<u64>();
     // Nodes can share a file system, so a sum could be wrong.
@@ -62,7 +62,7 @@ fn disk_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
     ui::stat("Disk", bytes_if_any(loads.len(), data.saturating_add(wal)), detail)
 }
 
-fn memory_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
+fn memory_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Html {
     let used = loads.iter().map(|load| Usage::of(load).memory_bytes).sum();
     let resident = loads.iter().map(|load| Usage::of(load).process_bytes).sum();
     let budgets = loads.iter().flat_map(|load| [load.memory.storage_bytes_max, load.memory.query_bytes_max]);
@@ -75,7 +75,7 @@ fn memory_stat(facts: &Facts, loads: &[&DnodeLoad]) -> Markup {
 }
 
 /// The size of one replica of the user's databases.
-fn size_stat(facts: &Facts) -> Markup {
+fn size_stat(facts: &Facts) -> Html {
     let vgroups = &facts.cluster.vgroups;
     let counts = Vec::from_iter(vgroups.iter().filter_map(|vgroup| vgroup.counts));
     let data = counts.iter().map(|counts| counts.file_bytes).sum::<u64>();
@@ -89,7 +89,7 @@ fn size_stat(facts: &Facts) -> Markup {
     ui::stat("Size of your databases", bytes_if_any(counts.len(), data.saturating_add(wal)), detail)
 }
 
-fn node_stat(facts: &Facts) -> Markup {
+fn node_stat(facts: &Facts) -> Html {
     let nodes = &facts.cluster.nodes;
     let online = nodes.iter().filter(|node| node.started_ns.is_some()).count();
     let detail = match facts.cluster.mnode_leader {
@@ -100,7 +100,7 @@ fn node_stat(facts: &Facts) -> Markup {
     ui::stat("Nodes online", share(online, nodes.len()), detail)
 }
 
-fn vgroup_stat(facts: &Facts) -> Markup {
+fn vgroup_stat(facts: &Facts) -> Html {
     let vgroups = &facts.cluster.vgroups;
     let online = vgroups.iter().filter(|vgroup| is_online(vgroup)).count();
     let live = vgroups.iter().filter(|vgroup| !vgroup.is_retired && !internal::is_database(&vgroup.database));
@@ -114,7 +114,7 @@ fn vgroup_stat(facts: &Facts) -> Markup {
     ui::stat("Vgroups online", share(online, vgroups.len()), detail)
 }
 
-fn share(part: usize, all: usize) -> Markup {
+fn share(part: usize, all: usize) -> Html {
     html! { (format::count(part as u64)) " " small { "of " (format::count(all as u64)) } }
 }
 
@@ -122,11 +122,11 @@ fn bytes_if_any(sources: usize, bytes: u64) -> String {
     if sources == 0 { "–".to_owned() } else { format::bytes(bytes) }
 }
 
-fn coverage(known: usize, all: usize, noun: &str) -> Markup {
+fn coverage(known: usize, all: usize, noun: &str) -> Html {
     html! { @if known < all { br; "From " (known) " of " (counted(all as u64, noun)) } }
 }
 
-pub(super) fn ingest_card(facts: &Facts, ingest: &Ingest, zone: Zone) -> Markup {
+pub(super) fn ingest_card(facts: &Facts, ingest: &Ingest, zone: Zone) -> Html {
     let mut own = facts.cluster.vgroups.iter().filter(|vgroup| !internal::is_database(&vgroup.database));
     let is_empty = own.all(|vgroup| vgroup.counts.is_some_and(|counts| counts.tables == 0));
     html! {
@@ -146,7 +146,7 @@ pub(super) fn ingest_card(facts: &Facts, ingest: &Ingest, zone: Zone) -> Markup 
     }
 }
 
-pub(super) fn resource_cards(facts: &Facts, samples: &[(i64, LoadSample)], zone: Zone) -> Markup {
+pub(super) fn resource_cards(facts: &Facts, samples: &[(i64, LoadSample)], zone: Zone) -> Html {
     let line = |name: String, node, bytes: fn(&Usage) -> u64| {
         let value = |sample: &LoadSample| sample.nodes.get(&node).map_or(f64::NAN, |at| bytes(at) as f64);
         Series { name, points: samples.iter().map(|(time, sample)| (*time, value(sample))).collect() }
@@ -184,7 +184,7 @@ pub(super) fn resource_cards(facts: &Facts, samples: &[(i64, LoadSample)], zone:
     }
 }
 
-fn chart(label: &str, series: &[Series], unit: Unit, facts: &Facts, zone: Zone) -> Markup {
+fn chart(label: &str, series: &[Series], unit: Unit, facts: &Facts, zone: Zone) -> Html {
     let now_ms = facts.now_ms;
     let first_ms = series.first().and_then(|series| series.points.first()).map_or(now_ms, |(time, _)| *time);
     let range = Some((first_ms.clamp(now_ms - WINDOW_MS, now_ms - AXIS_MIN_MS), now_ms));

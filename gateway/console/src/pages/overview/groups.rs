@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 
 use super::facts::{Facts, counted};
@@ -26,7 +26,7 @@ pub(super) fn href(group: &Group) -> String {
     ui::href("/console/group", &[("topic", &group.backlog.topic), ("name", &group.backlog.group)])
 }
 
-pub(super) fn card(facts: &Facts, history: &History) -> Markup {
+pub(super) fn card(facts: &Facts, history: &History) -> Html {
     let topics = Section::Topics.path();
     html! {
         section #groups .card aria-label="Consumer groups" {
@@ -56,7 +56,7 @@ pub(super) fn card(facts: &Facts, history: &History) -> Markup {
 
 const HEADINGS: [&str; 5] = ["Group and topic", "State", "#Lag (writes)", "#Oldest unread", "Trend"];
 
-fn row(verdict: Verdict, group: &Group, trend: &Markup) -> Markup {
+fn row(verdict: Verdict, group: &Group, trend: &Html) -> Html {
     let backlog = &group.backlog;
     let versions = format::count(backlog.versions);
     let has_all_rows = backlog.has_position && backlog.vgroups_unknown == 0 && !backlog.has_uncounted_rows;

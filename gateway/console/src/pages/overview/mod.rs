@@ -14,7 +14,7 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
 use gateway_http::{Gateway, Params};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::facts::Facts;
 use self::ingest::Ingest;
@@ -59,7 +59,7 @@ async fn page(operator: Operator, Extension(history): Extension<Arc<History>>) -
 }
 
 /// The worst problems, or with the parameter `problems` one page of all.
-fn problem_list(problems: &[Problem], params: &Params) -> Markup {
+fn problem_list(problems: &[Problem], params: &Params) -> Html {
     let pager = params.get("problems").map(|_| Pager::new(params, "problems", problems.len()));
     let shown = match &pager {
         Some(pager) => pager.select(problems),
@@ -88,7 +88,7 @@ fn problem_list(problems: &[Problem], params: &Params) -> Markup {
     }
 }
 
-fn problem_item(problem: &Problem) -> Markup {
+fn problem_item(problem: &Problem) -> Html {
     let level = match problem.tone {
         Tone::Bad => "Critical",
         Tone::Warning => "Warning",

@@ -1,7 +1,7 @@
 //! The table of each node's use of the cold store.
 
 use engine::NodeOverview;
-use maud::{Markup, html};
+use maud::{Html, html};
 use routing::TierReport;
 
 use super::facts::Facts;
@@ -22,7 +22,7 @@ const HEADINGS: [&str; 10] = [
 ];
 
 /// Empty unless a node has a cold store or remote files.
-pub(super) fn card(facts: &Facts) -> Markup {
+pub(super) fn card(facts: &Facts) -> Html {
     let nodes =
         Vec::from_iter(facts.cluster.nodes.iter().filter_map(|node| Some((node, node.tier.as_ref()?))));
     if nodes.iter().all(|(_, tier)| tier.url.is_none() && tier.remote_files == 0) {
@@ -32,7 +32,7 @@ pub(super) fn card(facts: &Facts) -> Markup {
     html! { section #tiering .card { h2 { "Cold store" } (ui::table("Cold store", &HEADINGS, rows)) } }
 }
 
-fn row(node: &NodeOverview, tier: &TierReport, now_ms: i64) -> Markup {
+fn row(node: &NodeOverview, tier: &TierReport, now_ms: i64) -> Html {
     let sweep_age_ms = tier.last_sweep_ns.map(|ns| now_ms.abs_diff(ns / 1_000_000));
     html! {
         tr data-key=(node.id) {

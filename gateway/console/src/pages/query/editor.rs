@@ -1,7 +1,7 @@
 //! The page itself. `assets/query.js` fills its tree, history and output.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::SqlDialect;
 
 use super::schema;
@@ -39,7 +39,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Query, "Query", Ok(content))
 }
 
-fn editor(operator: &Operator) -> Markup {
+fn editor(operator: &Operator) -> Html {
     let modes = [(SqlDialect::Tdengine, "TDengine"), (SqlDialect::Standard, "Standard")];
     html! {
         section.card aria-label="Editor" {
@@ -95,7 +95,7 @@ fn editor(operator: &Operator) -> Markup {
     }
 }
 
-fn name_dialog() -> Markup {
+fn name_dialog() -> Html {
     html! {
         dialog #name-query aria-labelledby="name-query-title" {
             form.stack {
@@ -113,6 +113,6 @@ fn name_dialog() -> Markup {
 }
 
 /// The options of the database selector.
-pub(super) fn database_options(operator: &Operator) -> Markup {
+pub(super) fn database_options(operator: &Operator) -> Html {
     html! { option value="" { "(none)" } (ui::database_options(&schema::database_names(operator), None)) }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Error;
 
 use super::script::{Script, Step};
@@ -40,7 +40,7 @@ pub(super) enum Ending {
 }
 
 /// The page loads the table of the last button with `data-view` into `#result`.
-pub(super) fn render(script: &Script, finished: &[Finished], ending: &Ending) -> Markup {
+pub(super) fn render(script: &Script, finished: &[Finished], ending: &Ending) -> Html {
     let progress = format!("{} of {} statements finished.", finished.len(), script.count);
     html! {
         @if !finished.is_empty() {
@@ -62,7 +62,7 @@ pub(super) fn render(script: &Script, finished: &[Finished], ending: &Ending) ->
     }
 }
 
-fn statement(script: &Script, step: &Step, finished: &Finished) -> Markup {
+fn statement(script: &Script, step: &Step, finished: &Finished) -> Html {
     let (summary, note) = match &finished.output {
         Output::Rows { count, is_cut: false, note, .. } => (rows_text(*count as u64), note.as_str()),
         Output::Rows { count, note, .. } => (format!("First {}", rows_text(*count as u64)), note.as_str()),
@@ -95,7 +95,7 @@ fn statement(script: &Script, step: &Step, finished: &Finished) -> Markup {
     }
 }
 
-fn failure(script: &Script, step: &Step, error: &Error) -> Markup {
+fn failure(script: &Script, step: &Step, error: &Error) -> Html {
     let offset = script.offset_of(step, error.place());
     let place = script.place_of(offset);
     let (before, after) = script.text.split_at_checked(offset).unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine::{TablePage, TableSearch, TableSet, TableType};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::{Code, Error, Result, SqlDialect};
 use query::ast::{ObjectName, Statement};
@@ -39,7 +39,7 @@ pub(super) async fn branch(operator: Operator) -> Reply {
     Ok(fragment(items?))
 }
 
-async fn items(operator: &Operator) -> Result<Markup> {
+async fn items(operator: &Operator) -> Result<Html> {
     let [database, list, table, search, after] = ["database", "list", "table", "search", "after"]
         .map(|name| operator.params.get(name).unwrap_or_default());
     let set = match list {
@@ -77,7 +77,7 @@ async fn items(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn databases(operator: &Operator) -> Markup {
+fn databases(operator: &Operator) -> Html {
     let (system, own): (Vec<_>, Vec<_>) =
         database_names(operator).into_iter().partition(|name| internal::is_database(name));
     let items = |names: &[String]| {
@@ -95,7 +95,7 @@ fn databases(operator: &Operator) -> Markup {
 }
 
 /// The tables of all databases whose names contain `text`, or whose tags do if the name is a hash.
-async fn matches(operator: &Operator, text: &str) -> Result<Markup> {
+async fn matches(operator: &Operator, text: &str) -> Result<Html> {
     let mut found = Vec::new();
     for database in &database_names(operator) {
         if found.len() == SEARCH_DATABASES_MAX {
@@ -105,10 +105,10 @@ async fn matches(operator: &Operator, text: &str) -> Result<Markup> {
         let search =
             TableSearch { database, set: TableSet::All, contains: text, after: "", limit: PAGE_NAMES };
         let page = operator.engine.search_tables(&operator.session, search).await?;
-        let (by_name, by_tag) =
-            (tables(operator, &search, &page).await, tagged(operator, database, text).await);
-        if !by_name.0.is_empty() || !by_tag.0.is_empty() {
-            found.push(html! { li { div.node { (name_button(&[database])) } ul { (by_name) (by_tag) } } });
+        let items =
+            html! { (tables(operator, &search, &page).await) (tagged(operator, database, text).await) };
+        if !items.clone().into_string().is_empty() {
+            found.push(html! { li { div.node { (name_button(&[database])) } ul { (items) } } });
         }
     }
     Ok(html! {
@@ -118,7 +118,7 @@ async fn matches(operator: &Operator, text: &str) -> Result<Markup> {
 }
 
 /// The tables whose names are hashes, and whose tags contain `text`.
-async fn tagged(operator: &Operator, database: &str, text: &str) -> Markup {
+async fn tagged(operator: &Operator, database: &str, text: &str) -> Html {
     if internal::is_database(database) || operator.engine.read_scope(&operator.session, database).is_err() {
         return html! {};
     }
@@ -133,7 +133,7 @@ async fn tagged(operator: &Operator, database: &str, text: &str) -> Markup {
     }
 }
 
-async fn labelled(operator: &Operator, database: &str, tables: &[(&str, TableType)]) -> Markup {
+async fn labelled(operator: &Operator, database: &str, tables: &[(&str, TableType)]) -> Html {
     let mut labels = Labels::default();
     for (name, _) in tables {
         labels.look_up(operator, Some(database), name).await;
@@ -141,7 +141,7 @@ async fn labelled(operator: &Operator, database: &str, tables: &[(&str, TableTyp
     html! { @for (name, table_type) in tables { (table(database, name, labels.get(name), *table_type)) } }
 }
 
-async fn tables(operator: &Operator, search: &TableSearch<'_>, page: &TablePage) -> Markup {
+async fn tables(operator: &Operator, search: &TableSearch<'_>, page: &TablePage) -> Html {
     let shown = Vec::from_iter(page.tables.iter().map(|(name, table_type)| (name.as_str(), *table_type)));
     let listed = labelled(operator, search.database, &shown).await;
     let (list, parent) = match search.set {
@@ -165,7 +165,7 @@ async fn tables(operator: &Operator, search: &TableSearch<'_>, page: &TablePage)
     }
 }
 
-fn table(database: &str, name: &str, label: Option<&str>, table_type: TableType) -> Markup {
+fn table(database: &str, name: &str, label: Option<&str>, table_type: TableType) -> Html {
     let label = label.unwrap_or(name);
     let (list, kind, items) = match table_type {
         TableType::Stable => ("stable", "super table", "tbname, *"),
@@ -186,7 +186,7 @@ fn table(database: &str, name: &str, label: Option<&str>, table_type: TableType)
     }
 }
 
-async fn columns(operator: &Operator, database: &str, table: &str, is_stable: bool) -> Result<Markup> {
+async fn columns(operator: &Operator, database: &str, table: &str, is_stable: bool) -> Result<Html> {
     let described = operator.rows(Statement::Describe(ObjectName::new(Some(database), table))).await?;
     Ok(html! {
         @for column in &described.rows {
@@ -219,16 +219,16 @@ fn link(database: &str, list: &str, more: &[(&str, &str)]) -> String {
     ui::href(PATH, &[&[("database", database), ("list", list)], more].concat())
 }
 
-fn toggle(name: &str, branch: &str) -> Markup {
+fn toggle(name: &str, branch: &str) -> Html {
     html! { button.toggle type="button" aria-expanded="false" aria-label={ "Expand " (name) } data-branch=(branch) {} }
 }
 
 /// Shows the last of `parts`, and inserts all of them into the editor.
-fn name_button(parts: &[&str]) -> Markup {
+fn name_button(parts: &[&str]) -> Html {
     labelled_button(parts, parts.last().copied().unwrap_or_default())
 }
 
-fn labelled_button(parts: &[&str], label: &str) -> Markup {
+fn labelled_button(parts: &[&str], label: &str) -> Html {
     let name = parts.last().copied().unwrap_or_default();
     html! {
         button.name type="button" title={ "Insert " (name) } data-tdengine=(qualified(parts, SqlDialect::Tdengine))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use client::{Column, value_at};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{DataType, Error, Result, Value, Zone};
 use text::{Style, cell};
 
@@ -36,7 +36,7 @@ pub(super) async fn page(operator: Operator, Extension(results): Extension<Arc<R
     Ok(fragment(markup.await.map_err(Error::internal)??))
 }
 
-fn render(kept: &Kept, number: usize, zone: Zone) -> Result<Markup> {
+fn render(kept: &Kept, number: usize, zone: Zone) -> Result<Html> {
     let (columns, total) = (kept.spool.columns(), kept.spool.rows());
     let page_rows = (PAGE_CELLS_MAX / columns.len().max(1)).clamp(1, PAGE_ROWS);
     let pages = total.div_ceil(page_rows).max(1);
@@ -81,7 +81,7 @@ fn type_name(data_type: DataType) -> String {
     if data_type.is_decimal() { data_type.to_string() } else { data_type.name().to_owned() }
 }
 
-fn data_cell(value: &Value, column: &Column, zone: Zone, fold_at: usize, chars_max: usize) -> Markup {
+fn data_cell(value: &Value, column: &Column, zone: Zone, fold_at: usize, chars_max: usize) -> Html {
     let style = if matches!(value, Value::Text(_)) { Style::Exact } else { Style::Plain };
     let text = cell(value, column.precision, zone, style);
     let (start, unfolded) = (clip(&text, fold_at), clip(&text, chars_max));
@@ -105,7 +105,7 @@ fn data_cell(value: &Value, column: &Column, zone: Zone, fold_at: usize, chars_m
     }
 }
 
-fn pager(result: u64, number: usize, pages: usize) -> Markup {
+fn pager(result: u64, number: usize, pages: usize) -> Html {
     let button = |id: &str, label: &str, target: usize| {
         let view = ui::href(PATH, &[("result", &result.to_string()), ("page", &target.to_string())]);
         html! { button.quiet id=(id) type="button" data-view=(view) disabled[target == number] { (label) } }
@@ -124,7 +124,7 @@ fn pager(result: u64, number: usize, pages: usize) -> Markup {
 }
 
 /// The choice between table and chart, the `controls` of the view at `path`, and the download.
-pub(super) fn bar(kept: &Kept, path: &str, controls: &Markup) -> Markup {
+pub(super) fn bar(kept: &Kept, path: &str, controls: &Html) -> Html {
     let link = |path| ui::href(path, &[("result", &kept.id.to_string())]);
     let can_download = kept.spool.cut().is_none() || kept.source.is_some();
     html! {

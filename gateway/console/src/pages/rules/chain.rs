@@ -2,7 +2,7 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::executor::NodeCounters;
 use model::rules::Chain;
@@ -50,7 +50,7 @@ async fn read(operator: &Operator) -> Result<Reading> {
     Ok(Reading { snapshot, states, reports })
 }
 
-fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) -> Result<Markup> {
+fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) -> Result<Html> {
     let catalog = Catalog::read(operator);
     let chain = catalog.chain(snapshot.id).ok_or_else(|| Error::of(Code::RuleNotExist))?;
     let document = Document::read(snapshot, reports.as_deref().unwrap_or_default())?;
@@ -98,7 +98,7 @@ fn render(operator: &Operator, Reading { snapshot, states, reports }: &Reading) 
     })
 }
 
-fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates, add: Option<&str>) -> Markup {
+fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates, add: Option<&str>) -> Html {
     let ((tone, state), error) = (states.state(&chain.name), states.error(&chain.name));
     let is_used =
         catalog.queues_into(chain.id).next().is_some() || catalog.callers(chain.id).next().is_some();
@@ -121,7 +121,7 @@ fn heading(catalog: &Catalog, chain: &Chain, states: &ChainStates, add: Option<&
     }
 }
 
-fn draw(chain: &Chain, document: &Document, selected: Option<&Node>) -> Markup {
+fn draw(chain: &Chain, document: &Document, selected: Option<&Node>) -> Html {
     let nodes = document.nodes.iter().map(|node| GraphNode {
         name: node.name.clone(),
         kind: node.kind(),
@@ -151,7 +151,7 @@ fn caption(node: &Node) -> String {
 }
 
 /// The nodes with errors come first, and the others in the order of the file.
-fn table(operator: &Operator, chain: &Chain, document: &Document, selected: Option<&Node>) -> Markup {
+fn table(operator: &Operator, chain: &Chain, document: &Document, selected: Option<&Node>) -> Html {
     let mut nodes = Vec::from_iter(&document.nodes);
     nodes.cold_sort_by_key(|node| !node.has_errors());
     let pager = Pager::new(&operator.params, "page", nodes.len());
@@ -178,7 +178,7 @@ fn table(operator: &Operator, chain: &Chain, document: &Document, selected: Opti
     }
 }
 
-fn successors(document: &Document, node: &Node) -> Markup {
+fn successors(document: &Document, node: &Node) -> Html {
     let own = Vec::from_iter(document.connections.iter().filter(|connection| connection.from == node.index));
     html! {
         @for connection in own.iter().take(LISTED_CONNECTIONS_MAX) {

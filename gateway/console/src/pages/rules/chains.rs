@@ -1,7 +1,7 @@
 //! The list of chains, and the form that creates an empty one.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Code;
 use model::cold::ColdSort as _;
 use serde_json::json;
@@ -59,7 +59,7 @@ pub(super) async fn create(operator: Operator, form: Form) -> Reply {
     ))
 }
 
-fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Markup {
+fn list(operator: &Operator, catalog: &Catalog, states: &ChainStates) -> Html {
     if catalog.chains.is_empty() {
         return ui::empty(
             "You have no rule chains",

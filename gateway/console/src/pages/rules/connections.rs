@@ -1,6 +1,6 @@
 //! A node's place in its chain: its connections, its name, whether it comes first, and its removal.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error};
 use services::{ChainChange, NodeConnection};
 
@@ -11,7 +11,7 @@ use crate::web::{Form, Operator, Reply, navigate};
 
 pub(super) const PATH: &str = "/console/chain/change";
 
-pub(super) fn forms(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Markup {
+pub(super) fn forms(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Html {
     let document = revision.document;
     let own = document.connections.iter().filter(|connection| connection.from == node.index);
     let own = Vec::from_iter(

@@ -2,7 +2,7 @@
 
 use axum::response::{IntoResponse as _, Response};
 use gateway_http::{Params, status_of};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::{Code, Error, Place, Result};
 use serde_json::{Map, Value};
@@ -30,7 +30,7 @@ pub(super) fn href(chain: &str, node: u64, more: &[(&str, &str)]) -> String {
 }
 
 /// The fields that [`submit`] reads.
-pub(super) fn fields(configuration: &Object, may_save: bool) -> Markup {
+pub(super) fn fields(configuration: &Object, may_save: bool) -> Html {
     let (used, mut rest) = (used_script(configuration), configuration.clone());
     let mut scripts = Vec::new();
     for &key in SCRIPT_KEYS.as_flattened() {
@@ -60,7 +60,7 @@ pub(super) fn fields(configuration: &Object, may_save: bool) -> Markup {
     }
 }
 
-fn text_area(name: &str, text: &str, is_editable: bool) -> Markup {
+fn text_area(name: &str, text: &str, is_editable: bool) -> Html {
     let rows = (text.lines().count() + 1).clamp(3, 20);
     // Browsers drop the first line break of a text area.
     html! { textarea name=(name) rows=(rows) spellcheck="false" readonly[!is_editable] { "\n" (text) } }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Result};
 use serde::Deserialize;
 use services::{ImportOptions, ImportedChain};
@@ -19,7 +19,7 @@ const FILE_BYTES_MAX: usize = 8 << 20;
 /// The engine refuses a file with more chains.
 const CHAINS_MAX: usize = 1_000;
 
-pub(super) fn form(catalog: &Catalog) -> Markup {
+pub(super) fn form(catalog: &Catalog) -> Html {
     html! {
         section.card {
             h2 { "Import a chain" }
@@ -116,7 +116,7 @@ fn parse_links(text: &str) -> Result<BTreeMap<String, String>> {
     text.lines().filter(|line| !line.trim().is_empty()).map(link).collect()
 }
 
-fn ask(question: &str) -> Markup {
+fn ask(question: &str) -> Html {
     let content = html! {
         p { strong { "Nothing is imported yet. " } (question) }
         button.danger name="agreed" value=(question) { "Replace and import" }
@@ -124,7 +124,7 @@ fn ask(question: &str) -> Markup {
     ui::notice(Tone::Warning, content)
 }
 
-fn report(chains: &[ImportedChain]) -> Markup {
+fn report(chains: &[ImportedChain]) -> Html {
     let names = links(chains.iter().map(|chain| chain.name.as_str()), chain_href);
     html! {
         (ui::notice(Tone::Good, html! { "Imported " (names) "." }))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::rules::{Chain, MAIN, POST_TELEMETRY, Queue};
 use query::ast::{AlterQueue, RuleStatement, Statement};
 
@@ -19,7 +19,7 @@ pub(super) const UNBIND: &str = "/console/queue/unbind";
 const SUGGESTIONS_MAX: usize = 500;
 
 /// Where the messages of a chain come from. It opens the form for the next step towards a flow of messages.
-pub(super) fn of_chain(operator: &Operator, catalog: &Catalog, chain: &Chain) -> Markup {
+pub(super) fn of_chain(operator: &Operator, catalog: &Catalog, chain: &Chain) -> Html {
     let queues = Vec::from_iter(catalog.queues_into(chain.id).cloned());
     let callers = Vec::from_iter(catalog.callers(chain.id));
     let is_unused = queues.is_empty() && callers.is_empty();
@@ -61,7 +61,7 @@ pub(super) fn root_effect(catalog: &Catalog, queue: &Queue) -> String {
     format!("The messages of queue {}{others} {effect}.", queue.name)
 }
 
-fn root_form(catalog: &Catalog, chain: &Chain, is_open: bool) -> Markup {
+fn root_form(catalog: &Catalog, chain: &Chain, is_open: bool) -> Html {
     let is_other = |queue: &&Arc<Queue>| catalog.root_of(queue).is_none_or(|root| root.id != chain.id);
     let queues = Vec::from_iter(catalog.queues().iter().filter(is_other));
     let question = |queue: &Queue| {
@@ -95,7 +95,7 @@ pub(super) fn bind_form(
     queues: &[Arc<Queue>],
     chain: Option<&str>,
     is_open: bool,
-) -> Markup {
+) -> Html {
     let metadata = operator.engine.metadata();
     let topics = metadata.catalog().topics().map(|topic| topic.name.as_str());
     let topics = Vec::from_iter(topics.filter(|name| !internal::is_topic_name(name)).take(SUGGESTIONS_MAX));
@@ -134,7 +134,7 @@ pub(super) fn bind_form(
 }
 
 /// The bound topics of a queue. Only for a super user.
-pub(super) fn bindings(queue: &Queue) -> Markup {
+pub(super) fn bindings(queue: &Queue) -> Html {
     if queue.bindings.is_empty() {
         return html! { p { "No topic is bound." } };
     }

@@ -1,7 +1,7 @@
 //! The tabs, links and small parts that these pages share.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui::{self, Section, Tone, format};
 use crate::web::Operator;
@@ -35,7 +35,7 @@ impl Tab {
     }
 
     /// The page of this tab.
-    pub fn page(self, operator: &Operator, content: Markup) -> Response {
+    pub fn page(self, operator: &Operator, content: Html) -> Response {
         let content = html! {
             h1 { "Rules" }
             nav.tabs aria-label="Rules" {
@@ -49,7 +49,7 @@ impl Tab {
     }
 
     /// Leads from the page of one entry back to this tab.
-    pub fn breadcrumb(self, name: &str) -> Markup {
+    pub fn breadcrumb(self, name: &str) -> Html {
         html! { nav.breadcrumb aria-label="Breadcrumb" { a href=(self.path()) { (self.label()) } " / " (name) } }
     }
 }
@@ -71,7 +71,7 @@ pub(in crate::pages) fn query_href(sql: &str) -> String {
 }
 
 /// A link for each name, separated by commas.
-pub(super) fn links<'a>(names: impl IntoIterator<Item = &'a str>, href: fn(&str) -> String) -> Markup {
+pub(super) fn links<'a>(names: impl IntoIterator<Item = &'a str>, href: fn(&str) -> String) -> Html {
     html! {
         @for (index, name) in names.into_iter().enumerate() {
             @if index > 0 { ", " }
@@ -85,7 +85,7 @@ pub(in crate::pages) fn number(count: Option<u64>) -> String {
 }
 
 /// A text that is expanded on demand if it is long.
-pub(in crate::pages) fn expandable(text: &str) -> Markup {
+pub(in crate::pages) fn expandable(text: &str) -> Html {
     html! {
         @match text.char_indices().nth(SUMMARY_CHARS).and_then(|(end, _)| text.get(..end)) {
             Some(start) => { details { summary { (start) "…" } pre { (text) } } }
@@ -95,7 +95,7 @@ pub(in crate::pages) fn expandable(text: &str) -> Markup {
 }
 
 /// The form for [`matches_filter`].
-pub(in crate::pages) fn name_filter(operator: &Operator) -> Markup {
+pub(in crate::pages) fn name_filter(operator: &Operator) -> Html {
     html! {
         form.actions method="get" role="search" {
             input type="search" name="filter" value=[operator.params.get("filter")]
@@ -109,12 +109,12 @@ pub(in crate::pages) fn matches_filter(operator: &Operator, name: &str) -> bool 
     operator.params.get("filter").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
 }
 
-pub(in crate::pages) fn no_match() -> Markup {
+pub(in crate::pages) fn no_match() -> Html {
     ui::empty("No name matches", "Change or empty the filter.")
 }
 
 /// Says how the user gets the privilege that chains and queues need.
-pub(super) fn needs_privilege(operator: &Operator, purpose: &str) -> Markup {
+pub(super) fn needs_privilege(operator: &Operator, purpose: &str) -> Html {
     let text = html! {
         "To " (purpose) ", ask root to run " code { "GRANT CREATE INTEGRATION TO " (operator.session.user) } "."
     };

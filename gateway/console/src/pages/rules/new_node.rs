@@ -1,6 +1,6 @@
 //! Adds a node: first its type is chosen, and then its name, its configuration and what leads to it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use services::{ChainChange, NewNode};
 
 use super::document::Node;
@@ -24,7 +24,7 @@ fn href(revision: &Revision<'_>, kind: &str, after: Option<&Node>) -> String {
 }
 
 /// The form for a node of the type `kind`, or the list of types if there is no such type.
-pub(super) fn panel(revision: &Revision<'_>, kind: &str, after: Option<&Node>) -> Markup {
+pub(super) fn panel(revision: &Revision<'_>, kind: &str, after: Option<&Node>) -> Html {
     match NodeType::find(kind) {
         Some(kind) => {
             revision.panel(&format!("New node: {}", kind.name), &kind.summary, &form(revision, kind, after))
@@ -36,7 +36,7 @@ pub(super) fn panel(revision: &Revision<'_>, kind: &str, after: Option<&Node>) -
     }
 }
 
-fn palette(revision: &Revision<'_>, after: Option<&Node>) -> Markup {
+fn palette(revision: &Revision<'_>, after: Option<&Node>) -> Html {
     html! {
         input #type-search type="search" aria-label="Search the types" placeholder="Search the types" autocomplete="off";
         div #palette {
@@ -53,7 +53,7 @@ fn palette(revision: &Revision<'_>, after: Option<&Node>) -> Markup {
     }
 }
 
-fn form(revision: &Revision<'_>, kind: &NodeType, after: Option<&Node>) -> Markup {
+fn form(revision: &Revision<'_>, kind: &NodeType, after: Option<&Node>) -> Html {
     let Revision { catalog, document, .. } = revision;
     let numbered = (2..=document.nodes.len() + 1).map(|number| format!("{} {number}", kind.name));
     let mut names = std::iter::once(kind.name.clone()).chain(numbered);

@@ -1,6 +1,6 @@
 //! The panel of a selected node: its configuration, and its place in the chain.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::document::Node;
 use super::node_types::NodeType;
@@ -8,7 +8,7 @@ use super::revision::Revision;
 use super::{connections, editor};
 
 /// The panel of a selected node. `target` is preselected for a new connection.
-pub(super) fn panel(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Markup {
+pub(super) fn panel(revision: &Revision<'_>, node: &Node, target: Option<&Node>) -> Html {
     let may_save = revision.catalog.may_import;
     let subtitle = match NodeType::find(&node.class) {
         Some(known) => format!("{} · {}", known.name, known.summary),

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::rules::QueueSettings;
 use model::{Code, Error, Result, quote_name};
@@ -29,7 +29,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Rules, operator.params.get("name").unwrap_or("Queue"), content)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let (catalog, name) = (Catalog::read(operator), operator.params.required("name")?);
     if !catalog.may_import {
         return Ok(html! { h1 { (name) } (layout::needs_privilege(operator, "see the queues")) });
@@ -55,7 +55,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     let fields = [("queue", queue.name.as_str())];
     let retry = Action { label: "Retry all", path: RETRY, fields: &fields, confirm: None };
     let retry = dead_letters.as_ref().is_ok_and(|rows| !rows.is_empty()).then_some(retry);
-    let or_error = |content: Result<Markup>| content.unwrap_or_else(|error| ui::error(&error));
+    let or_error = |content: Result<Html>| content.unwrap_or_else(|error| ui::error(&error));
     Ok(html! {
         (Tab::Queues.breadcrumb(&queue.name))
         div #queue-status data-live {
@@ -122,7 +122,7 @@ fn alter_sql(queue: &str, settings: &QueueSettings) -> String {
     format!("ALTER QUEUE {} SET ({example})", quote_name(queue))
 }
 
-fn heading(title: &str, sql: &str, action: Option<Action<'_>>) -> Markup {
+fn heading(title: &str, sql: &str, action: Option<Action<'_>>) -> Html {
     html! {
         div.heading {
             h2 { (title) }
@@ -131,7 +131,7 @@ fn heading(title: &str, sql: &str, action: Option<Action<'_>>) -> Markup {
     }
 }
 
-fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
+fn summary(catalog: &Catalog, status: &Status<'_>) -> Html {
     let ((tone, state), error) = (status.state(), status.text("last_error"));
     let counter = |columns: &[&str]| number(status.counters(columns));
     let backlog = match (status.count("lag_versions"), status.oldest()) {
@@ -157,7 +157,7 @@ fn summary(catalog: &Catalog, status: &Status<'_>) -> Markup {
     }
 }
 
-fn properties(catalog: &Catalog, status: &Status<'_>) -> Markup {
+fn properties(catalog: &Catalog, status: &Status<'_>) -> Html {
     let settings = &status.queue.settings;
     let retries = if settings.retries == 0 { "No limit".to_owned() } else { settings.retries.to_string() };
     let timeout = format::duration(settings.pack_timeout_ms.into());
@@ -180,7 +180,7 @@ fn properties(catalog: &Catalog, status: &Status<'_>) -> Markup {
 }
 
 /// Stuck partitions come first, and then offline ones.
-fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
+fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Html {
     if partitions.is_empty() {
         return ui::empty("No partitions", "Bind a topic. Each of its vgroups becomes a partition.");
     }
@@ -225,7 +225,7 @@ fn partition_table(operator: &Operator, mut partitions: Vec<Row>) -> Markup {
     }
 }
 
-fn error_table(errors: &[Row]) -> Markup {
+fn error_table(errors: &[Row]) -> Html {
     if errors.is_empty() {
         return ui::empty("No errors", "Each failed attempt of a message appears here.");
     }
@@ -241,7 +241,7 @@ fn error_table(errors: &[Row]) -> Markup {
     ui::table("Errors", &["Time", "Executor", "Error"], rows)
 }
 
-fn dead_letter_table(dead_letters: &[Row]) -> Markup {
+fn dead_letter_table(dead_letters: &[Row]) -> Html {
     if dead_letters.is_empty() {
         return ui::empty("No dead letters", "A message that the queue gives up appears here.");
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::rules::Queue;
 use query::ast::ShowRules;
@@ -59,7 +59,7 @@ impl<'a> Status<'a> {
         self.count("lag_versions").filter(|lag| *lag > 0).and(self.count("oldest_ms")).map(format::duration)
     }
 
-    pub fn root_chain(&self, catalog: &Catalog) -> Markup {
+    pub fn root_chain(&self, catalog: &Catalog) -> Html {
         html! {
             @match catalog.root_of(self.queue) {
                 Some(chain) => { a href=(chain_href(&chain.name)) { (chain.name) } }
@@ -93,7 +93,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Queues.page(&operator, content)
 }
 
-fn list(operator: &Operator, catalog: &Catalog, rows: &[Row]) -> Markup {
+fn list(operator: &Operator, catalog: &Catalog, rows: &[Row]) -> Html {
     let queues = catalog.queues().iter().filter(|queue| layout::matches_filter(operator, &queue.name));
     let mut queues = Vec::from_iter(queues.map(|queue| Status::find(queue, rows)));
     if queues.is_empty() {

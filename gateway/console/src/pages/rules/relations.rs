@@ -1,6 +1,6 @@
 //! The relations by which messages can leave a node.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 use super::catalog::Catalog;
@@ -12,7 +12,7 @@ const FAILURE: &str = "Failure";
 const SUGGESTIONS_MAX: usize = 40;
 
 /// The field `relation`. It is a list if the node's type has fixed relations, and else a text with suggestions.
-pub(super) fn field(catalog: &Catalog, document: &Document, node: &Node) -> Markup {
+pub(super) fn field(catalog: &Catalog, document: &Document, node: &Node) -> Html {
     let known = NodeType::find(&node.class);
     let is_fixed = known.is_some_and(|known| !known.has_other_relations);
     let used = Vec::from_iter(document.connections.iter().filter(|connection| connection.from == node.index));

@@ -1,7 +1,7 @@
 //! The revision of a chain that a page shows. Its forms change only that revision, so no other change is lost.
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Result};
 use services::{ChainChange, ChainEdit};
 
@@ -21,7 +21,7 @@ pub(super) struct Revision<'a> {
 
 impl Revision<'_> {
     /// The fields that [`save`] reads, and those that name `node`.
-    pub fn fields(&self, node: Option<&Node>) -> Markup {
+    pub fn fields(&self, node: Option<&Node>) -> Html {
         html! {
             input type="hidden" name="name" value=(self.chain);
             input type="hidden" name="revision" value=(self.number);
@@ -38,7 +38,7 @@ impl Revision<'_> {
     }
 
     /// The card in which a node is edited or added. `assets/rules.js` shows its warning.
-    pub fn panel(&self, title: &str, subtitle: &str, content: &Markup) -> Markup {
+    pub fn panel(&self, title: &str, subtitle: &str, content: &Html) -> Html {
         let stale = "The chain has changed since this page was loaded. Copy your changes and reload it.";
         html! {
             section #panel .card.stack tabindex="-1" aria-labelledby="panel-title" data-revision=(self.number) {

@@ -1,7 +1,7 @@
 //! Moves a partition of a queue past a message that keeps failing.
 
 use engine::Outcome;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error};
 use query::ast::{AlterQueue, RuleStatement, Statement};
 
@@ -10,7 +10,7 @@ use crate::web::{Form, Operator, Reply, navigate};
 pub(super) const PATH: &str = "/console/queue/skip";
 
 /// Only for a super user.
-pub(super) fn form(queue: &str) -> Markup {
+pub(super) fn form(queue: &str) -> Html {
     let question = format!(
         "Skip waiting messages of the queue {queue}? They are never processed and do not become dead letters."
     );

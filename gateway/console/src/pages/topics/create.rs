@@ -3,7 +3,7 @@
 use axum::response::Response;
 use engine::Outcome;
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Place, Result, SqlDialect, quote_name};
 use query::ast::{Statement, TopicSource};
 use query::parser::{ParseOptions, parse_with};
@@ -35,7 +35,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Topics, "Create topic", content)
 }
 
-fn form(databases: &[String]) -> Markup {
+fn form(databases: &[String]) -> Html {
     let has_own = databases.iter().any(|name| !internal::is_database(name));
     html! {
         form.card.stack.topic-form #create method="post" action=(links::CREATE) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::response::Response;
 use engine::{ConsumerRow, ConsumerState, GroupStatus, GroupVgroup, TopicStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::{Result, Version};
 
@@ -27,7 +27,7 @@ pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<H
     operator.page(Section::Topics, operator.params.get("name").unwrap_or("Consumer group"), content)
 }
 
-async fn content(operator: &Operator, history: &History) -> Result<Markup> {
+async fn content(operator: &Operator, history: &History) -> Result<Html> {
     let Operator { engine, session, params, zone, .. } = operator;
     let topic = engine.topic(session, params.required("topic")?)?;
     let group = engine.consumer_group(session, &topic.info.name, params.required("name")?).await?;
@@ -58,7 +58,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     })
 }
 
-fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
+fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Html {
     html! {
         @if let Some(manager) = &group.manager {
             (notice(Tone::Neutral, html! {
@@ -75,7 +75,7 @@ fn notices(Judged { group, lag, verdict, .. }: &Judged) -> Markup {
     }
 }
 
-fn stats(Judged { group, lag, oldest_ms, unread, .. }: &Judged, now_ms: i64) -> Markup {
+fn stats(Judged { group, lag, oldest_ms, unread, .. }: &Judged, now_ms: i64) -> Html {
     let oldest = match *oldest_ms {
         Some(age_ms) => format::duration(age_ms),
         None if lag.versions == Some(0) && lag.caveat().is_none() => "none".to_owned(),
@@ -98,7 +98,7 @@ fn stats(Judged { group, lag, oldest_ms, unread, .. }: &Judged, now_ms: i64) -> 
     }
 }
 
-fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Markup {
+fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Html {
     let mut parts = Vec::from_iter(&group.vgroups);
     if parts.len() > UNSORTED_VGROUPS_MAX {
         parts.cold_sort_by_key(|part| Lag::of(std::slice::from_ref(*part)).rank());
@@ -126,7 +126,7 @@ fn vgroups(operator: &Operator, topic: &TopicStatus, group: &GroupStatus) -> Mar
     }
 }
 
-fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> Markup {
+fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> Html {
     let member = group.members.iter().find(|member| Some(member.id) == part.consumer);
     // Versions have no separators, so that they can be copied into a reset.
     let version = |version: Option<Version>| cell(version.map(|version| version.to_string()));
@@ -153,15 +153,15 @@ fn vgroup_row(topic: &TopicStatus, group: &GroupStatus, part: &GroupVgroup) -> M
     }
 }
 
-fn cell(text: Option<String>) -> Markup {
+fn cell(text: Option<String>) -> Html {
     html! { td.number { @if let Some(text) = text { (text) } @else { span.muted { "–" } } } }
 }
 
-fn member_name(member: &ConsumerRow) -> Markup {
+fn member_name(member: &ConsumerRow) -> Html {
     html! { code { (format!("{:#x}", member.id.0)) } " " (member.client_id) }
 }
 
-fn members(operator: &Operator, group: &GroupStatus) -> Markup {
+fn members(operator: &Operator, group: &GroupStatus) -> Html {
     if group.members.is_empty() {
         return empty(
             "No members",

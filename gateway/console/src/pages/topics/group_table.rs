@@ -1,7 +1,7 @@
 //! The table of consumer groups, worst first.
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 
 use super::links;
@@ -16,7 +16,7 @@ pub(super) fn render(
     shows_topic: bool,
     history: &History,
     params: &Params,
-) -> Markup {
+) -> Html {
     groups.cold_sort_by_key(|judged| judged.rank());
     let (internal, own): (Vec<&Judged>, Vec<&Judged>) =
         groups.into_iter().partition(|judged| judged.is_folded());
@@ -29,7 +29,7 @@ pub(super) fn render(
     }
 }
 
-fn page(label: &str, groups: &[&Judged], pager: &Pager<'_>, shows_topic: bool, history: &History) -> Markup {
+fn page(label: &str, groups: &[&Judged], pager: &Pager<'_>, shows_topic: bool, history: &History) -> Html {
     let shown = pager.select(groups);
     let trends = sparklines(shown.iter().map(|of| history.lag(&of.group.topic, &of.group.name)));
     let mut headings =

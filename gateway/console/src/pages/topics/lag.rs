@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use engine::GroupVgroup;
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 
 use crate::ui::format;
 
@@ -71,9 +71,9 @@ impl Lag {
     }
 }
 
-impl Render for Lag {
-    fn render(&self) -> Markup {
-        html! { span title=[self.caveat()] { (self.text()) } }
+impl ToHtml for Lag {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! { span title=[self.caveat()] { (self.text()) } });
     }
 }
 

@@ -1,7 +1,7 @@
 //! The addresses of these pages, and links to them and to others.
 
 use engine::GroupManager;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui::{Section, href};
 
@@ -22,7 +22,7 @@ pub(super) fn group(topic: &str, name: &str) -> String {
 }
 
 /// The integration or queue behind an internal group.
-pub(super) fn manager(manager: &GroupManager) -> Markup {
+pub(super) fn manager(manager: &GroupManager) -> Html {
     html! {
         @match manager {
             GroupManager::Integration(Some(name)) => {
@@ -37,7 +37,7 @@ pub(super) fn manager(manager: &GroupManager) -> Markup {
 }
 
 /// The way back to the list, and to the topic if there is one.
-pub(super) fn breadcrumb(parent: Option<&str>) -> Markup {
+pub(super) fn breadcrumb(parent: Option<&str>) -> Html {
     html! {
         nav.breadcrumb aria-label="Breadcrumb" {
             a href=(Section::Topics.path()) { "Topics" }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::response::Response;
 use engine::TopicStatus;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 
 use super::lag::Lag;
@@ -83,7 +83,7 @@ pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<H
     operator.page(Section::Topics, "Topics", Ok(content))
 }
 
-fn no_match(title: &str) -> Markup {
+fn no_match(title: &str) -> Html {
     empty(title, html! { a href=(Section::Topics.path()) { "Clear the filter" } })
 }
 
@@ -94,7 +94,7 @@ fn topic_table(
     operator: &Operator,
     topics: &[&TopicStatus],
     groups: Option<&[Judged]>,
-) -> Markup {
+) -> Html {
     let mut lags = BTreeMap::<&str, Vec<Lag>>::new();
     for Judged { group, lag, .. } in groups.unwrap_or_default() {
         lags.entry(&group.topic).or_default().push(*lag);

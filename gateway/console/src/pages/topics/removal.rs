@@ -1,7 +1,7 @@
 //! Drops topics and consumer groups.
 
 use engine::{GroupStatus, Outcome};
-use maud::{Markup, Render as _};
+use maud::{Html, ToHtml as _};
 use model::{Code, Result};
 use query::ast::Statement;
 
@@ -14,7 +14,7 @@ use crate::web::{Form, Operator, Reply, navigate};
 const NAMED_GROUPS_MAX: usize = 10;
 
 /// The button uses FORCE only if its question names consumers, so one that subscribes later makes the drop fail.
-pub(super) fn topic_button(name: &str, groups: &[Judged]) -> Markup {
+pub(super) fn topic_button(name: &str, groups: &[Judged]) -> Html {
     let members = groups.iter().map(|of| of.group.members.len()).sum();
     let mut question = format!("Drop the topic {name}? The database keeps its rows.");
     if !groups.is_empty() {
@@ -26,7 +26,7 @@ pub(super) fn topic_button(name: &str, groups: &[Judged]) -> Markup {
     button("topic", links::DROP_TOPIC, &[("name", name)], question, members)
 }
 
-pub(super) fn group_button(group: &GroupStatus) -> Markup {
+pub(super) fn group_button(group: &GroupStatus) -> Html {
     let GroupStatus { topic, name, members, .. } = group;
     let question = format!(
         "Drop the group {name} on the topic {topic}? This deletes its committed offsets, so its next consumer starts \
@@ -35,7 +35,7 @@ pub(super) fn group_button(group: &GroupStatus) -> Markup {
     button("group", links::DROP_GROUP, &[("topic", topic), ("name", name)], question, members.len())
 }
 
-fn button(noun: &str, path: &str, fields: &[(&str, &str)], mut question: String, members: usize) -> Markup {
+fn button(noun: &str, path: &str, fields: &[(&str, &str)], mut question: String, members: usize) -> Html {
     let mut fields = fields.to_vec();
     let mut label = format!("Drop {noun}");
     if members > 0 {
@@ -44,7 +44,7 @@ fn button(noun: &str, path: &str, fields: &[(&str, &str)], mut question: String,
         let count = counted(members, "running consumer");
         question += &format!(" It also removes {count}, from all subscribed topics.");
     }
-    Action { label: &label, path, fields: &fields, confirm: Some(&question) }.render()
+    Action { label: &label, path, fields: &fields, confirm: Some(&question) }.to_html()
 }
 
 pub(super) async fn drop_topic(operator: Operator, form: Form) -> Reply {

@@ -2,7 +2,7 @@
 
 use engine::{GroupStatus, ResetTarget, TopicStatus};
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Precision, Result, Version, VgroupId, Zone, parse_timestamp};
 
 use super::lag::counted;
@@ -10,7 +10,7 @@ use super::links;
 use crate::ui::{Tone, notice};
 use crate::web::{Form, Operator, Reply, navigate};
 
-pub(super) fn panel(topic: &TopicStatus, group: &GroupStatus) -> Markup {
+pub(super) fn panel(topic: &TopicStatus, group: &GroupStatus) -> Html {
     html! {
         section.card {
             h2 { "Reset offsets" }
@@ -24,7 +24,7 @@ pub(super) fn panel(topic: &TopicStatus, group: &GroupStatus) -> Markup {
 }
 
 /// `topics.js` replaces `data-confirm` with a question that names the target.
-fn form(group: &GroupStatus) -> Markup {
+fn form(group: &GroupStatus) -> Html {
     let GroupStatus { topic, name, members, vgroups, .. } = group;
     let question = format!("Reset the offsets of the group {name} on the topic {topic}?");
     html! {

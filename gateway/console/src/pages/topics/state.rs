@@ -1,7 +1,7 @@
 //! A group's state: the Overview's verdict, and what else is wrong with it.
 
 use engine::{ConsumerState, GroupBacklog, GroupStatus, TopicStatus, Unread};
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 use model::Result;
 use model::cold::ColdCollect as _;
 
@@ -79,15 +79,15 @@ impl Judged {
     }
 }
 
-impl Render for Judged {
-    fn render(&self) -> Markup {
+impl ToHtml for Judged {
+    fn append_html_to(&self, output: &mut Output) {
         let Self { group, lag, verdict, stopped, .. } = self;
         let is_rebalancing = group.members.iter().any(|member| member.state == ConsumerState::Rebalancing);
-        html! {
+        output.push(html! {
             (verdict)
             @if is_rebalancing { " " (badge(Tone::Warning, "Rebalancing")) }
             @if *stopped > 0 { " " (badge(Tone::Warning, &format!("{} not polling", counted(*stopped, "member")))) }
             @if lag.offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", counted(lag.offline, "vgroup")))) }
-        }
+        });
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::response::Response;
 use engine::{GroupManager, TopicStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 
 use super::lag::counted;
@@ -21,7 +21,7 @@ pub(super) async fn page(operator: Operator, Extension(history): Extension<Arc<H
     operator.page(Section::Topics, operator.params.get("name").unwrap_or("Topic"), content)
 }
 
-async fn content(operator: &Operator, history: &History) -> Result<Markup> {
+async fn content(operator: &Operator, history: &History) -> Result<Html> {
     let Operator { engine, session, params, .. } = operator;
     let name = params.required("name")?;
     let topic = engine.topic(session, name)?;
@@ -58,7 +58,7 @@ async fn content(operator: &Operator, history: &History) -> Result<Markup> {
     })
 }
 
-fn summary(operator: &Operator, topic: &TopicStatus, readers: &[GroupManager]) -> Markup {
+fn summary(operator: &Operator, topic: &TopicStatus, readers: &[GroupManager]) -> Html {
     let info = &topic.info;
     html! {
         section.card.stack aria-label="Definition" {

@@ -1,7 +1,7 @@
 //! Bar charts, whose bars start at zero. Bars over time have the cursor of a time chart. Bars of categories lie in rows, so
 //! that every name and value can be read at any width. The series of a group are side by side, or stacked.
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use model::{Precision, Zone};
 
 use super::guides::{self, Guide, Signal};
@@ -87,7 +87,7 @@ fn sum(values: impl Iterator<Item = f64>) -> f64 {
 
 impl Bars<'_, i64> {
     /// Each group is centred on its time, where the axis has its label.
-    pub fn over_time(&self, zone: Zone) -> Markup {
+    pub fn over_time(&self, zone: Zone) -> Html {
         let times = || self.groups.iter().map(|(ms, _)| *ms);
         let step_ms =
             times().zip(times().skip(1)).map(|(a, b)| b.saturating_sub(a)).min().unwrap_or(0).max(2);
@@ -140,13 +140,7 @@ impl Bars<'_, i64> {
     }
 
     /// The bars of the series at `index`, with the data of `chart.js`.
-    fn columns(
-        &self,
-        index: usize,
-        name: &str,
-        (time, value): (&TimeAxis, &ValueAxis),
-        width: f64,
-    ) -> Markup {
+    fn columns(&self, index: usize, name: &str, (time, value): (&TimeAxis, &ValueAxis), width: f64) -> Html {
         let groups = self.groups.iter().enumerate();
         let bars =
             Vec::from_iter(groups.filter_map(|(at, (ms, bars))| Some((at, *ms, self.span(bars, index)?))));
@@ -172,10 +166,10 @@ impl Bars<'_, i64> {
     }
 }
 
-impl Render for Bars<'_, String> {
-    fn render(&self) -> Markup {
+impl ToHtml for Bars<'_, String> {
+    fn append_html_to(&self, output: &mut Output) {
         let axis = self.axis();
-        html! {
+        output.push(html! {
             figure.bars.bar-list aria-label=(self.label) {
                 dl tabindex="0" {
                     @for (name, bars) in self.groups {
@@ -201,13 +195,13 @@ impl Render for Bars<'_, String> {
                     }
                 }
             }
-        }
+        });
     }
 }
 
 impl Bars<'_, String> {
     /// One row with all bars of a group, and their total.
-    fn stack(&self, name: &str, bars: &[Option<Bar>], axis: &ValueAxis) -> Markup {
+    fn stack(&self, name: &str, bars: &[Option<Bar>], axis: &ValueAxis) -> Html {
         let parts = self
             .series
             .iter()
@@ -225,7 +219,7 @@ impl Bars<'_, String> {
         }
     }
 
-    fn segment(&self, bars: &[Option<Bar>], index: usize, axis: &ValueAxis) -> Markup {
+    fn segment(&self, bars: &[Option<Bar>], index: usize, axis: &ValueAxis) -> Html {
         html! {
             @if let Some((bar, start, end)) = self.span(bars, index) {
                 @let (start, end) = (axis.position(start), axis.position(end));
@@ -238,7 +232,7 @@ impl Bars<'_, String> {
         }
     }
 
-    fn row(&self, bars: &Markup, axis: &ValueAxis) -> Markup {
+    fn row(&self, bars: &Html, axis: &ValueAxis) -> Html {
         let zero = axis.position(0.0);
         html! {
             svg aria-hidden="true" {
@@ -282,7 +276,7 @@ mod tests {
             assert!(chart.contains(&rect), "{rect} in {chart}");
         }
         let rows = [group("r".to_owned(), &values), group("s".to_owned(), &[0.1, f64::NAN, 0.2])];
-        let chart = Bars { is_stacked: true, ..bars(&series, &rows) }.render().into_string();
+        let chart = Bars { is_stacked: true, ..bars(&series, &rows) }.to_html().into_string();
         assert!(chart.contains(r#"x="40.00%" y="15%" width="60.00%""#), "{chart}");
         assert!(
             chart.contains(">3<") && chart.contains(">0.3<") && chart.contains("r, a: 1, b: -1, c: 3"),
@@ -322,7 +316,7 @@ mod tests {
     fn categories_share_one_baseline() {
         let groups = [group("<up>".to_owned(), &[4.0]), group("down".to_owned(), &[-1.0])];
         let guides = [2.0, 99.0].map(|value| Guide { value, signal: None });
-        let chart = Bars { guides: &guides, ..bars(&["v".to_owned()], &groups) }.render();
+        let chart = Bars { guides: &guides, ..bars(&["v".to_owned()], &groups) }.to_html();
         let chart = chart.into_string();
         assert!(chart.contains(r#"x="20.00%" y="15%" width="80.00%""#), "{chart}");
         assert!(chart.contains(r#"x="0.00%" y="15%" width="20.00%""#), "{chart}");

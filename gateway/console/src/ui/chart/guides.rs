@@ -1,6 +1,6 @@
 //! Thresholds: the colours and marks of values, and the lines that show them in a chart.
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 
 use super::lines::percent;
 use super::value_axis::{ValueAxis, number};
@@ -19,9 +19,9 @@ impl Signal {
     }
 }
 
-impl Render for Signal {
-    fn render(&self) -> Markup {
-        html! { span.signal-mark data-signal=(self.colour) role="img" aria-label=(self.colour) { (self.mark) } }
+impl ToHtml for Signal {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! { span.signal-mark data-signal=(self.colour) role="img" aria-label=(self.colour) { (self.mark) } });
     }
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Guide {
 }
 
 /// Horizontal lines with their values. Those outside the axis are left out, so that they do not flatten the data.
-pub(super) fn draw(guides: &[Guide], axis: &ValueAxis) -> Markup {
+pub(super) fn draw(guides: &[Guide], axis: &ValueAxis) -> Html {
     html! {
         @for guide in guides.iter().filter(|guide| axis.holds(guide.value)) {
             @let y = percent(1.0 - axis.position(guide.value));

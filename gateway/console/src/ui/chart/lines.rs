@@ -2,7 +2,7 @@
 //!
 //! Coordinates are fractions from 0 to 1. plotters does not check them, and its own axes loop on extreme ranges.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::{
     AreaSeries, BLACK, Cartesian2d, ChartBuilder, ChartContext, IntoDrawingArea as _, LineSeries, SVGBackend,
@@ -16,7 +16,7 @@ const DOTS_MAX: usize = 12;
 type Canvas<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<RangedCoordf64, RangedCoordf64>>;
 
 /// Horizontal lines that divide the height into equal `intervals`.
-pub(super) fn grid(intervals: u8) -> Markup {
+pub(super) fn grid(intervals: u8) -> Html {
     let lines = draw(|canvas| {
         (0..=intervals).try_for_each(|index| {
             let y = f64::from(index) / f64::from(intervals);
@@ -27,7 +27,7 @@ pub(super) fn grid(intervals: u8) -> Markup {
 }
 
 /// A line for each run, filled to the `baseline` if there is one. A run without a length is a dot.
-pub(super) fn series(runs: &[Vec<(f64, f64)>], baseline: Option<f64>) -> Markup {
+pub(super) fn series(runs: &[Vec<(f64, f64)>], baseline: Option<f64>) -> Html {
     let is_sparse = runs.iter().map(Vec::len).sum::<usize>() <= DOTS_MAX;
     let is_short = |run: &[(f64, f64)]| run.first().zip(run.last()).is_some_and(|(a, b)| b.0 - a.0 < 0.002);
     let lines = draw(|canvas| {
@@ -54,7 +54,7 @@ pub(super) fn percent(fraction: f64) -> String {
 }
 
 /// An SVG that stretches over its parent. Drawing to a string has no errors to report.
-fn draw(paint: impl FnOnce(&mut Canvas<'_, '_>) -> Option<()>) -> Markup {
+fn draw(paint: impl FnOnce(&mut Canvas<'_, '_>) -> Option<()>) -> Html {
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, CANVAS).into_drawing_area();
@@ -64,6 +64,6 @@ fn draw(paint: impl FnOnce(&mut Canvas<'_, '_>) -> Option<()>) -> Markup {
         }
     }
     html! {
-        svg viewBox={ "0 0 " (CANVAS.0 - 1) " " (CANVAS.1 - 1) } preserveAspectRatio="none" { (PreEscaped(svg)) }
+        svg viewBox={ "0 0 " (CANVAS.0 - 1) " " (CANVAS.1 - 1) } preserveAspectRatio="none" { (Html::from_already_escaped(svg)) }
     }
 }

@@ -14,7 +14,7 @@ mod tests;
 mod time_axis;
 mod value_axis;
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use model::{Precision, Zone};
 
 pub(crate) use self::bars::{Bar, Bars};
@@ -119,12 +119,12 @@ impl<'a> Chart<'a> {
     }
 }
 
-impl Render for Chart<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for Chart<'_> {
+    fn append_html_to(&self, output: &mut Output) {
         let plot = Plot::new(self);
         let times = plot.times();
         let is_filled = self.from_zero && plot.traces.len() == 1;
-        html! {
+        output.push(html! {
             figure.chart.(self.size.class()) aria-label=(self.label) data-zoomable[self.is_zoomable]
                 data-first=(plot.time.first) data-last=(plot.time.last) data-times=(plot.encode_times(&times)) {
                 div.chart-values aria-hidden="true" {
@@ -147,12 +147,12 @@ impl Render for Chart<'_> {
                 div.chart-cursor data-keep {}
                 figcaption { (self.legend(&plot.traces)) }
             }
-        }
+        });
     }
 }
 
 impl Chart<'_> {
-    fn legend(&self, traces: &[Trace<'_>]) -> Markup {
+    fn legend(&self, traces: &[Trace<'_>]) -> Html {
         html! {
             @if traces.len() > 1 || self.is_zoomable {
                 @for (index, Trace { name, .. }) in traces.iter().enumerate() {
@@ -178,7 +178,7 @@ fn colour(index: usize) -> String {
     format!("colour-{}{line}", index % 6)
 }
 
-fn time_labels(axis: &TimeAxis, parts_max: u8) -> Markup {
+fn time_labels(axis: &TimeAxis, parts_max: u8) -> Html {
     html! {
         @for (class, labels_max) in DENSITIES {
             g.chart-times.(class) {
@@ -195,7 +195,7 @@ fn time_labels(axis: &TimeAxis, parts_max: u8) -> Markup {
 
 /// A line without axes for each row of a table. They share one scale, so that a small count does not look like a large
 /// one. They are decoration: each row must also give the current value.
-pub(crate) fn sparklines(rows: impl IntoIterator<Item = Vec<(i64, f64)>>) -> Vec<Markup> {
+pub(crate) fn sparklines(rows: impl IntoIterator<Item = Vec<(i64, f64)>>) -> Vec<Html> {
     /// The scale reaches at least this count, so that rows which are all small stay flat.
     const TOP_MIN: f64 = 100.0;
     let rows = Vec::from_iter(rows);

@@ -80,14 +80,14 @@ fn tooltips_have_every_digit_of_plain_numbers() {
 fn a_gap_splits_the_line_and_a_lone_point_is_a_dot() {
     let value = |ticks| if ticks == 20 || ticks == 22 { f64::NAN } else { 1.0 };
     let series = [line("a", &(0..40).map(|ticks| (ticks, value(ticks))).collect::<Vec<_>>())];
-    let markup = Chart::new("", &series, Zone::UTC).render().into_string();
+    let markup = Chart::new("", &series, Zone::UTC).to_html().into_string();
     assert_eq!((markup.matches("<polygon").count(), markup.matches("<circle").count()), (2, 1));
 }
 
 #[test]
 fn names_stay_text_and_surplus_series_are_counted() {
     let series = vec![line("\"><img src=x>", &[(0, 1.0)]); SERIES_MAX + 1];
-    let markup = Chart::new("<img>", &series, Zone::UTC).render().into_string();
+    let markup = Chart::new("<img>", &series, Zone::UTC).to_html().into_string();
     assert!(!markup.contains("<img"));
     assert_eq!(markup.matches("chart-series").count(), SERIES_MAX);
     assert!(markup.contains("Showing 12 of 13 series"));
@@ -142,7 +142,7 @@ proptest! {
         }
         let labels = plot.value.labels();
         prop_assert!(labels.is_sorted_by(|a, b| a != b) && labels.iter().all(|text| text.len() < 28), "{labels:?}");
-        let markup = chart.render().into_string() + &sparklines([points])[0].0;
+        let markup = chart.to_html().into_string() + &sparklines([points]).remove(0).into_string();
         prop_assert!(["NaN", "inf", "style"].iter().all(|word| !markup.contains(word)), "{markup}");
     }
 
@@ -185,10 +185,10 @@ proptest! {
 #[test]
 fn sparklines_share_a_scale() {
     let peak = |value| vec![(0, 0.0), (1_000, value)];
-    let lines = sparklines([peak(10.0), peak(1_000.0)]);
-    assert!(lines[0].0.contains(r#"cy="99.00%""#));
-    assert!(lines[1].0.contains(r#"cy="0.00%""#));
-    assert!(sparklines([peak(10.0)])[0].0.contains(r#"cy="90.00%""#));
+    let lines = Vec::from_iter(sparklines([peak(10.0), peak(1_000.0)]).into_iter().map(String::from));
+    assert!(lines[0].contains(r#"cy="99.00%""#));
+    assert!(lines[1].contains(r#"cy="0.00%""#));
+    assert!(sparklines([peak(10.0)])[0].contains(r#"cy="90.00%""#));
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod placement;
 #[cfg(test)]
 mod tests;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::columns::{Columns, Route, Slot};
 use self::links::{LABEL_LINES_MAX, Link};
@@ -44,7 +44,7 @@ pub(crate) struct GraphEdge {
 /// Draws a graph from left to right. Equal names and edges give an equal layout.
 ///
 /// Edges between the same two nodes become one arrow. An edge to a node that does not exist is ignored.
-pub(crate) fn render(label: &str, nodes: &[GraphNode], edges: &[GraphEdge]) -> Markup {
+pub(crate) fn render(label: &str, nodes: &[GraphNode], edges: &[GraphEdge]) -> Html {
     let mut links = links::merge(edges, nodes.len());
     let total = links.len();
     links.truncate(LINKS_MAX);
@@ -67,7 +67,7 @@ pub(crate) fn render(label: &str, nodes: &[GraphNode], edges: &[GraphEdge]) -> M
     }
 }
 
-fn node_box(node: &GraphNode, slot: &Slot) -> Markup {
+fn node_box(node: &GraphNode, slot: &Slot) -> Html {
     let content = html! {
         a.graph-node.(node.tone.class()).entry[node.is_entry] href=(node.href)
             aria-current=[node.is_selected.then_some("true")]
@@ -81,7 +81,7 @@ fn node_box(node: &GraphNode, slot: &Slot) -> Markup {
     embed(slot, &content)
 }
 
-fn link_label(link: &Link<'_>, nodes: &[GraphNode], slot: &Slot) -> Markup {
+fn link_label(link: &Link<'_>, nodes: &[GraphNode], slot: &Slot) -> Html {
     if link.labels.is_empty() {
         return html! {};
     }
@@ -98,7 +98,7 @@ fn link_label(link: &Link<'_>, nodes: &[GraphNode], slot: &Slot) -> Markup {
 }
 
 /// Text is HTML, so that the browser shortens what does not fit.
-fn embed(slot: &Slot, content: &Markup) -> Markup {
+fn embed(slot: &Slot, content: &Html) -> Html {
     html! {
         foreignObject x=(slot.left) y=(slot.middle - slot.height / 2.0) width=(slot.width) height=(slot.height) {
             (content)
@@ -107,7 +107,7 @@ fn embed(slot: &Slot, content: &Markup) -> Markup {
 }
 
 /// A line that runs straight through each slot of its route, and curves between them.
-fn arrow(link: &Link<'_>, route: &Route, slots: &[Slot]) -> Markup {
+fn arrow(link: &Link<'_>, route: &Route, slots: &[Slot]) -> Html {
     let passed: Vec<&Slot> = route.slots.iter().filter_map(|&index| slots.get(index)).collect();
     let [start, between @ .., end] = passed.as_slice() else { return html! {} };
     let is_loop = link.from == link.to;

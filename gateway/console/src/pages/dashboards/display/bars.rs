@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::ArrayRef;
 use client::value_at;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, DurationLiteral, Error, Precision, Result, TimeUnit, Value, Zone};
 
 use super::{Display, Roles, Setting, VALUES_MAX, clipped, milliseconds, numeric, rounded};
@@ -63,7 +63,7 @@ fn covered(window: DurationLiteral, times: &BTreeSet<i64>, zone: Zone) -> Durati
     if is_daily { DurationLiteral { count: 1, unit: TimeUnit::Day } } else { window }
 }
 
-fn warning(text: &str) -> Markup {
+fn warning(text: &str) -> Html {
     html! { p.panel-note.warning { (text) } }
 }
 
@@ -124,7 +124,7 @@ impl Display for Windows<'_> {
         Ok(())
     }
 
-    fn finish(self: Box<Self>) -> Option<Markup> {
+    fn finish(self: Box<Self>) -> Option<Html> {
         let Setting { panel, shape, zone, .. } = self.setting;
         let windows_max = BARS_MAX.checked_div(self.series.len())?;
         let times = BTreeSet::from_iter(self.series.values().flat_map(|bars| bars.keys().copied()));
@@ -210,7 +210,7 @@ impl Display for Categories<'_> {
         Ok(())
     }
 
-    fn finish(self: Box<Self>) -> Option<Markup> {
+    fn finish(self: Box<Self>) -> Option<Html> {
         let Setting { panel, columns, .. } = self.setting;
         let labels =
             self.roles.shown(&Vec::from_iter(self.groups.values().map(|group| group.label.as_str())));

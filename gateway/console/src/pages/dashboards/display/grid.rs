@@ -2,7 +2,7 @@
 
 use arrow::array::ArrayRef;
 use client::value_at;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 
 use super::{Display, Roles, Setting, value_text};
@@ -15,7 +15,7 @@ const DECIMALS: usize = 6;
 
 pub(super) struct Grid<'a> {
     setting: Setting<'a>,
-    rows: Vec<Markup>,
+    rows: Vec<Html>,
 }
 
 impl<'a> Grid<'a> {
@@ -50,7 +50,7 @@ impl Display for Grid<'_> {
         Ok(())
     }
 
-    fn finish(self: Box<Self>) -> Option<Markup> {
+    fn finish(self: Box<Self>) -> Option<Html> {
         let Setting { panel, columns, .. } = self.setting;
         (!self.rows.is_empty()).then(|| {
             html! {

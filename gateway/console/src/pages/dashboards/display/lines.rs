@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use arrow::array::{Array as _, ArrayRef, AsArray as _};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Float64Type, Int64Type};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, DataType, Error, Precision, Result};
 
 use super::{Display, Roles, Setting, VALUES_MAX, milliseconds, rounded};
@@ -94,7 +94,7 @@ impl Display for Lines<'_> {
         Ok(())
     }
 
-    fn finish(self: Box<Self>) -> Option<Markup> {
+    fn finish(self: Box<Self>) -> Option<Html> {
         let Self { setting, roles, lines, census, .. } = *self;
         let Setting { panel, shape, period, zone, .. } = setting;
         let names = roles.shown(&Vec::from_iter(lines.keys().map(String::as_str)));

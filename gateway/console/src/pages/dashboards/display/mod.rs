@@ -10,7 +10,7 @@ mod tiles;
 use std::collections::BTreeSet;
 
 use arrow::array::ArrayRef;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{DataType, Error, Precision, Result, Value, Zone};
 use query::plan::OutputColumn;
 use text::{Style, cell};
@@ -56,7 +56,7 @@ impl Setting<'_> {
     }
 
     /// A note on `subject`, if its window starts at `start_ms` and the query reads only later rows.
-    fn partial_note(self, subject: &str, start_ms: Option<i64>) -> Markup {
+    fn partial_note(self, subject: &str, start_ms: Option<i64>) -> Html {
         let first_ms = self.period.or(self.shape.own_period).map(|period| period.first_ms);
         let cut_ms = first_ms.filter(|first_ms| start_ms.is_some_and(|ms| ms < *first_ms));
         html! {
@@ -75,7 +75,7 @@ pub(super) trait Display: Send {
     fn push(&mut self, arrays: &[ArrayRef], rows: usize) -> Result<()>;
 
     /// `None` if there is nothing to show.
-    fn finish(self: Box<Self>) -> Option<Markup>;
+    fn finish(self: Box<Self>) -> Option<Html>;
 }
 
 pub(super) fn start<'a>(kind: Kind, setting: Setting<'a>) -> Result<Box<dyn Display + 'a>> {

@@ -41,7 +41,7 @@ fn show_with(
     let setting = Setting { panel, columns: &columns, shape, period: Some(PERIOD), zone: Zone::UTC };
     let mut display = start(kind, setting).unwrap();
     display.push(&Vec::from_iter(positions.iter().map(|at| Arc::clone(&arrays[*at]))), rows.len()).unwrap();
-    display.finish().map(Markup::into_string)
+    display.finish().map(Html::into_string)
 }
 
 #[test]

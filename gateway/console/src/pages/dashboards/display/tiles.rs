@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use arrow::array::ArrayRef;
 use client::value_at;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::{DataType, Result, Value};
 
@@ -101,7 +101,7 @@ impl Display for Tiles<'_> {
         Ok(())
     }
 
-    fn finish(self: Box<Self>) -> Option<Markup> {
+    fn finish(self: Box<Self>) -> Option<Html> {
         let Setting { panel, columns, shape, zone, .. } = self.setting;
         let labels = self.roles.shown(&Vec::from_iter(self.tiles.keys().map(|(label, _)| label.as_str())));
         let mut tiles = Vec::from_iter(labels.into_iter().zip(self.tiles.values()));

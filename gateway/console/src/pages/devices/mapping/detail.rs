@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use engine::Outcome;
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 use model::cold::ColdSort as _;
 use model::{Code, Error, Result};
 use query::ast::MqttStatement;
@@ -27,7 +27,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Devices, operator.params.get("name").unwrap_or("Mapping"), content)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let (name, all) =
         (operator.params.required("name")?, operator.services.mqtt.mappings(&operator.session)?);
     let mapping = all.into_iter().find(|mapping| mapping.definition.name == name);
@@ -66,7 +66,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
 }
 
 /// `None` if the table has none.
-async fn newest_rows(operator: &Operator, draft: &Draft, sql: &str) -> Result<Option<Markup>> {
+async fn newest_rows(operator: &Operator, draft: &Draft, sql: &str) -> Result<Option<Html>> {
     let Some(Outcome::Rows(result)) = statements::query(operator, sql).await? else { return Ok(None) };
     let mut names = Vec::from_iter(result.query.columns.iter().map(|column| column.name.clone()));
     names.retain(|name| name != NO_TAG);
@@ -100,16 +100,16 @@ async fn newest_rows(operator: &Operator, draft: &Draft, sql: &str) -> Result<Op
 }
 
 /// The count, with a link to the values.
-pub(super) fn rejected(mapping: &MappingStatus) -> Markup {
+pub(super) fn rejected(mapping: &MappingStatus) -> Html {
     let database = mapping.definition.stable.database.as_deref().unwrap_or_default();
     let href = ui::href(Tab::Rejected.path(), &[("column", "db_name"), ("text", database)]);
     let count = format::count(mapping.counts.rejected);
     html! { @if mapping.counts.rejected > 0 { a href=(href) { (count) } } @else { (count) } }
 }
 
-pub(super) fn drop_button(name: &str) -> Markup {
+pub(super) fn drop_button(name: &str) -> Html {
     let question = format!("Drop the mapping {name}? Its topics no longer give rows. The stored rows stay.");
-    Action { label: "Drop", path: DROP, fields: &[("name", name)], confirm: Some(&question) }.render()
+    Action { label: "Drop", path: DROP, fields: &[("name", name)], confirm: Some(&question) }.to_html()
 }
 
 pub(super) async fn drop_mapping(operator: Operator, form: Form) -> Reply {

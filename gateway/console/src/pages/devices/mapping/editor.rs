@@ -1,7 +1,7 @@
 //! The form that creates a mapping. `assets/devices.js` keeps its preview current.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::mqtt::MAPPING_OPTIONS;
 use model::{Code, Error, Result};
 use query::ast::{MqttStatement, PayloadFormat};
@@ -29,7 +29,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Devices, TITLE, content)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let mappings = operator.services.mqtt.mappings(&operator.session)?;
     let copied = mappings.iter().find(|it| operator.params.get("copy") == Some(it.definition.name.as_str()));
     let sample = copied.and_then(|copied| copied.counts.sample.as_deref());
@@ -93,7 +93,7 @@ fn proposed(
     Draft { database: database.to_owned(), ..proposal::propose(topic, payload, &is_taken) }
 }
 
-fn fields(operator: &Operator, draft: &Draft) -> Markup {
+fn fields(operator: &Operator, draft: &Draft) -> Html {
     let lines = |first: Option<&str>, pairs: &[(String, String)]| {
         let pairs = pairs.iter().map(|(name, template)| format!("{name} = {template}"));
         Vec::from_iter(first.map(str::to_owned).into_iter().chain(pairs)).join("\n")

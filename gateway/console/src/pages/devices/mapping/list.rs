@@ -1,7 +1,7 @@
 //! The list of mappings, in the order in which they apply.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use services::MappingStatus;
 
@@ -26,7 +26,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     Tab::Mappings.page(&operator, actions, content(&operator)).await
 }
 
-fn content(operator: &Operator) -> Result<Markup> {
+fn content(operator: &Operator) -> Result<Html> {
     let (mut all, search) = (operator.services.mqtt.mappings(&operator.session)?, Search::of(operator));
     if all.is_empty() {
         return Ok(ui::empty(
@@ -55,7 +55,7 @@ fn target(mapping: &MappingStatus) -> String {
     format!("{}.{}", stable.database.as_deref().unwrap_or_default(), stable.name)
 }
 
-fn row(operator: &Operator, mapping: &MappingStatus) -> Markup {
+fn row(operator: &Operator, mapping: &MappingStatus) -> Html {
     let MappingStatus { definition, counts } = mapping;
     html! {
         tr data-key=(definition.name) {

@@ -1,7 +1,7 @@
 //! Shows the rows that a draft makes of a message, and its statement.
 
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::mqtt::Message;
 use model::{Code, Error, Precision, Result, Value, Zone, format_timestamp};
 use services::MappingPreview;
@@ -39,7 +39,7 @@ pub(super) async fn submit(operator: Operator, form: Form) -> Reply {
     Ok(fragment(render(&operator, &Draft::of_form(&form)?, topic, payload)))
 }
 
-pub(super) fn render(operator: &Operator, draft: &Draft, topic: &str, payload: &str) -> Markup {
+pub(super) fn render(operator: &Operator, draft: &Draft, topic: &str, payload: &str) -> Html {
     let is_new = operator.engine.metadata().catalog().database(&draft.database).is_err();
     let result =
         result(operator, draft, topic, payload).unwrap_or_else(|error| ui::error(&error.with_place(None)));
@@ -53,7 +53,7 @@ pub(super) fn render(operator: &Operator, draft: &Draft, topic: &str, payload: &
     }
 }
 
-fn result(operator: &Operator, draft: &Draft, topic: &str, payload: &str) -> Result<Markup> {
+fn result(operator: &Operator, draft: &Draft, topic: &str, payload: &str) -> Result<Html> {
     let (mqtt, definition) = (&operator.services.mqtt, draft.definition()?);
     if topic.is_empty() {
         mqtt.check_mapping(&operator.session, definition)?;
@@ -96,7 +96,7 @@ fn result(operator: &Operator, draft: &Draft, topic: &str, payload: &str) -> Res
 }
 
 /// A line for each column and a column for each row, because most messages have many keys and one row.
-fn rows(preview: &MappingPreview, zone: Zone) -> Markup {
+fn rows(preview: &MappingPreview, zone: Zone) -> Html {
     let (count, shown) = (preview.row_count, preview.rows.len());
     html! {
         p.muted {

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::cold::ColdSort as _;
 use model::mqtt::Message;
 use model::{Error, Result, quote_text};
@@ -28,7 +28,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Devices, TITLE, content)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let (mappings, search) = (operator.services.mqtt.mappings(&operator.session)?, Search::of(operator));
     let listeners = operator.services.mqtt.relay().listeners().await;
     let mut topics = Vec::from_iter(topics(operator, &mappings, &search).await?);
@@ -80,7 +80,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn waiting(listeners: &[String]) -> Markup {
+fn waiting(listeners: &[String]) -> Html {
     ui::empty(
         "Waiting for a message",
         html! {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::cold::ColdSort as _;
 use model::rules::{Alarm, Severity};
@@ -61,7 +61,7 @@ impl ActiveAlarms {
     }
 
     /// Empty without an alarm.
-    pub fn badges(&self, database: &str, table: &str) -> Markup {
+    pub fn badges(&self, database: &str, table: &str) -> Html {
         let alarms = self.get(database, table);
         html! {
             @for alarm in alarms.iter().take(NAMED_MAX) {

@@ -1,6 +1,6 @@
 //! A chart for each numeric column of a series, over a period that ends at its last reading.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{DataType, Precision, Result, Zone, format_timestamp, quote_name, quote_text};
 use serde_json::Value;
 
@@ -52,7 +52,7 @@ pub(super) async fn draw(
     name: &str,
     period: Period,
     last_ms: i64,
-) -> Result<Markup> {
+) -> Result<Html> {
     let numeric =
         table.columns.iter().filter(|it| it.data_type.is_numeric() || it.data_type == DataType::Bool);
     let mut columns = Vec::from_iter(numeric);

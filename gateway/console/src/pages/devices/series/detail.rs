@@ -1,7 +1,7 @@
 //! The page of one series: its last reading, charts, alarms and rejected values.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::Result;
 use model::rules::Alarm;
 use services::{AlarmFilter, ListedAlarm};
@@ -39,7 +39,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     }
 }
 
-async fn content(operator: &Operator, table: &Table, series: &Series) -> Result<Markup> {
+async fn content(operator: &Operator, table: &Table, series: &Series) -> Result<Html> {
     let (database, name) = (table.database(), series.name.as_str());
     let chosen = operator.params.parse("period", "1h, 1d, 7d, 30d or 365d", |text| {
         Period::ALL.into_iter().find(|period| period.name == text)
@@ -63,7 +63,7 @@ async fn content(operator: &Operator, table: &Table, series: &Series) -> Result<
     let select =
         format!("SELECT * FROM {} ORDER BY _rowts DESC LIMIT 100", statements::name(&[database, name]));
     let live = if period.is_live() { "" } else { "after-actions" };
-    let or_error = |part: Result<Markup>| part.unwrap_or_else(|error| ui::error(&error));
+    let or_error = |part: Result<Html>| part.unwrap_or_else(|error| ui::error(&error));
     Ok(html! {
         (Tab::Devices.breadcrumb())
         div.heading {
@@ -89,7 +89,7 @@ async fn content(operator: &Operator, table: &Table, series: &Series) -> Result<
     })
 }
 
-fn last_reading(operator: &Operator, reading: Option<&Reading>) -> Markup {
+fn last_reading(operator: &Operator, reading: Option<&Reading>) -> Html {
     let Some(Reading { time_ms, values }) = reading else { return html! {} };
     let time = time_ms.map(|ms| format::time(ms, operator.zone)).unwrap_or_default();
     html! {
@@ -100,7 +100,7 @@ fn last_reading(operator: &Operator, reading: Option<&Reading>) -> Markup {
     }
 }
 
-fn periods(database: &str, table: &str, current: Period) -> Markup {
+fn periods(database: &str, table: &str, current: Period) -> Html {
     html! {
         nav.actions.series-periods aria-label="Period" {
             @for period in Period::ALL {
@@ -112,7 +112,7 @@ fn periods(database: &str, table: &str, current: Period) -> Markup {
 }
 
 /// The newest active alarms, and then the newest cleared ones.
-async fn alarms(operator: &Operator, database: &str, table: &str) -> Result<Markup> {
+async fn alarms(operator: &Operator, database: &str, table: &str) -> Result<Html> {
     let cleared = Vec::from_iter(Alarm::STATUSES.into_iter().filter(|status| !ACTIVE.contains(status)));
     let (tables, mut all, mut is_cut) = ([(database, table)], Vec::new(), false);
     for statuses in [ACTIVE, &cleared] {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, Error, Result};
 
 use super::alarms::ActiveAlarms;
@@ -31,7 +31,7 @@ pub(super) async fn page(operator: Operator) -> Response {
     operator.page(Section::Devices, "Devices", content)
 }
 
-async fn content(operator: &Operator) -> Result<Markup> {
+async fn content(operator: &Operator) -> Result<Html> {
     let (params, registry) = (&operator.params, Registry::of(operator).ok());
     let (all, unlisted) = Table::all(operator).await;
     let chosen = params.get("table").map(|name| {
@@ -75,7 +75,7 @@ async fn content(operator: &Operator) -> Result<Markup> {
     })
 }
 
-fn nothing_yet(is_admin: bool) -> Markup {
+fn nothing_yet(is_admin: bool) -> Html {
     html! {
         @if is_admin {
             (ui::empty("No devices", "Choose how your readings arrive.")) (registered::ways_in())
@@ -85,7 +85,7 @@ fn nothing_yet(is_admin: bool) -> Markup {
     }
 }
 
-fn form(operator: &Operator, tables: &[Table], chosen: Option<&Table>, order: Order<'_>) -> Markup {
+fn form(operator: &Operator, tables: &[Table], chosen: Option<&Table>, order: Order<'_>) -> Html {
     let chosen_name = chosen.map(Table::quoted);
     let stables = tables.iter().filter(|table| table.is_super).take(CHOICES_MAX);
     html! {
@@ -121,7 +121,7 @@ async fn rows(
     tables: &[Table],
     entries: &[Entry],
     registry: Option<&Registry>,
-) -> (Markup, Option<Error>) {
+) -> (Html, Option<Error>) {
     let shown = Vec::from_iter(entries.iter().filter_map(|entry| Some((entry, tables.get(entry.table)?))));
     if shown.is_empty() {
         return (html! {}, None);
@@ -176,7 +176,7 @@ async fn rows(
     (markup, error)
 }
 
-fn some_pairs(all: &[(String, String)]) -> Markup {
+fn some_pairs(all: &[(String, String)]) -> Html {
     html! {
         (pairs(all.get(..PAIRS_MAX).unwrap_or(all)))
         @if all.len() > PAIRS_MAX { span.muted.nowrap { (all.len() - PAIRS_MAX) " more" } }

@@ -1,7 +1,7 @@
 //! The super tables and normal tables that the viewer may read, and the tags of their series.
 
 use engine::{ReadScope, SchemaRequest, TableType};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::series::label;
 use model::{
     Code, ColumnDef, DataType, Error, Precision, Result, TableInfo, TableKind, TableSchema, Zone, quote_name,
@@ -151,7 +151,7 @@ pub(super) struct Series {
 }
 
 /// Names with their values, which wrap as pairs.
-pub(super) fn pairs(pairs: &[(String, String)]) -> Markup {
+pub(super) fn pairs(pairs: &[(String, String)]) -> Html {
     html! {
         @for (name, value) in pairs {
             span.pair { span.muted { (clip(name, TAG_CHARS_MAX)) " " } (clip(value, TAG_CHARS_MAX)) } " "

@@ -1,6 +1,6 @@
 //! Renders the fields. `assets/integrations.js` acts on the `data-` attributes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::integration::{Direction, SinkType};
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use super::source::{ALERTS, FILTERS, SOURCE, Source, TOPICS};
 use crate::ui::{self, Section};
 
 /// A link to the empty form of each type.
-pub(in super::super) fn type_links(direction: Direction) -> Markup {
+pub(in super::super) fn type_links(direction: Direction) -> Html {
     let types: &[SinkType] = if direction == Direction::Sink { &SinkType::ALL } else { &SinkType::SOURCES };
     html! {
         div.integration-types {
@@ -25,7 +25,7 @@ pub(in super::super) fn type_links(direction: Direction) -> Markup {
 }
 
 /// The controls for `entity`, whose secrets must be masked. `topics` are suggested as sources.
-pub(in super::super) fn render(sink: &Sink, entity: &Value, topics: &[&str]) -> Markup {
+pub(in super::super) fn render(sink: &Sink, entity: &Value, topics: &[&str]) -> Html {
     let form = Controls { sink, entity, texts: sink.texts(entity) };
     let (advanced, basic): (Vec<_>, Vec<_>) = sink.groups.iter().partition(|group| group.is_advanced);
     html! {
@@ -43,11 +43,11 @@ pub(in super::super) fn render(sink: &Sink, entity: &Value, topics: &[&str]) -> 
     }
 }
 
-fn name_field(entity: &Value) -> Markup {
+fn name_field(entity: &Value) -> Html {
     html! { label { span { "Name" } input name="name" value=[entity.get("name").and_then(Value::as_str)] required; } }
 }
 
-fn start_flag(entity: &Value) -> Markup {
+fn start_flag(entity: &Value) -> Html {
     html! {
         @if entity.get("id").is_none() {
             div.flag { label { input type="checkbox" name="enabled" value="true" checked; "Start at once" } }
@@ -55,7 +55,7 @@ fn start_flag(entity: &Value) -> Markup {
     }
 }
 
-fn general(entity: &Value, topics: &[&str]) -> Markup {
+fn general(entity: &Value, topics: &[&str]) -> Html {
     let source = Source::of(entity);
     html! {
         div.integration-fields {
@@ -85,7 +85,7 @@ fn general(entity: &Value, topics: &[&str]) -> Markup {
     }
 }
 
-fn source_list(source: &Source<'_>, key: &str, [title, label, noun]: [&str; 3], help: Markup) -> Markup {
+fn source_list(source: &Source<'_>, key: &str, [title, label, noun]: [&str; 3], help: Html) -> Html {
     let is_chosen = source.key() == key;
     let row = |name: &str| {
         html! {
@@ -104,11 +104,11 @@ fn source_list(source: &Source<'_>, key: &str, [title, label, noun]: [&str; 3], 
     }
 }
 
-fn remove_button(noun: &str) -> Markup {
+fn remove_button(noun: &str) -> Html {
     html! { button.quiet type="button" data-remove aria-label={ "Remove this " (noun) } { "Remove" } }
 }
 
-fn list_end(noun: &str, blank_row: &Markup, help: &Markup) -> Markup {
+fn list_end(noun: &str, blank_row: &Html, help: &Html) -> Html {
     html! {
         template { (blank_row) }
         div.actions { button type="button" data-add { "Add " (noun) } small.muted { (help) } }
@@ -122,7 +122,7 @@ struct Controls<'a> {
 }
 
 impl Controls<'_> {
-    fn group(&self, group: &Group) -> Markup {
+    fn group(&self, group: &Group) -> Html {
         html! {
             div.integration-fields {
                 @for field in group.fields() {
@@ -137,7 +137,7 @@ impl Controls<'_> {
         }
     }
 
-    fn field(&self, field: &Field) -> Markup {
+    fn field(&self, field: &Field) -> Html {
         let (name, text) = (field.name(), field.text(self.entity));
         let help_id = format!("{name}-help");
         let help = match field.kind {
@@ -178,7 +178,7 @@ impl Controls<'_> {
     }
 
     /// A value is a `textarea`, because it can be a PEM text.
-    fn pairs(&self, field: &Field, noun: &str) -> Markup {
+    fn pairs(&self, field: &Field, noun: &str) -> Html {
         let list = field.name();
         let row = |name: &str, value: &str| {
             html! {
@@ -206,7 +206,7 @@ const fn is_wide(kind: Kind) -> bool {
 }
 
 /// A stored value that is not among the choices becomes one, so that it can be kept.
-fn options(choices: &[(&str, &str)], text: &str) -> Markup {
+fn options(choices: &[(&str, &str)], text: &str) -> Html {
     html! {
         @for (value, label) in choices { option value=(value) selected[*value == text] { (label) } }
         @if !text.is_empty() && choices.iter().all(|(value, _)| *value != text) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::Extension;
 use client::Column;
 use gateway_http::Params;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Code, DataType, Error, Result, Zone};
 
 use self::series::{Choice, Lines, NAME_CHARS_MAX};
@@ -92,7 +92,7 @@ fn select(columns: &[Column], test: fn(DataType) -> bool) -> impl Iterator<Item 
     columns.iter().enumerate().filter(move |(_, column)| test(column.data_type))
 }
 
-fn render(kept: &Kept, Drawing { choice, zoom, lines }: Drawing, zone: Zone) -> Markup {
+fn render(kept: &Kept, Drawing { choice, zoom, lines }: Drawing, zone: Zone) -> Html {
     let (Lines { series, rows, note, .. }, columns) = (lines, kept.spool.columns());
     let chart = Chart {
         precision: columns.get(choice.time).map_or(model::Precision::Ms, |column| column.precision),
@@ -155,7 +155,7 @@ fn choose(spool: &Spool, params: &Params) -> Result<Option<Choice>> {
     }))
 }
 
-fn form(kept: &Kept, choice: &Choice, zoom: Option<(i64, i64)>) -> Markup {
+fn form(kept: &Kept, choice: &Choice, zoom: Option<(i64, i64)>) -> Html {
     let columns = kept.spool.columns();
     let options = |test, chosen| {
         html! {

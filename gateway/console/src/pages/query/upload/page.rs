@@ -1,7 +1,7 @@
 //! The form. `assets/upload.js` sends the file, and fills the lists of its columns.
 
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::files::{FILE_BYTES_MAX, too_large};
 use crate::internal;
@@ -56,7 +56,7 @@ pub(super) async fn page(operator: Operator) -> Response {
 }
 
 /// The importer's messages name its flags, so each field shows its flag.
-fn form(operator: &Operator) -> Markup {
+fn form(operator: &Operator) -> Html {
     let mut databases = operator.engine.database_names(&operator.session);
     databases.retain(|name| !internal::is_database(name));
     let chosen = operator.params.get("database").filter(|name| !internal::is_database(name));
@@ -91,7 +91,7 @@ fn form(operator: &Operator) -> Markup {
     }
 }
 
-fn more_options() -> Markup {
+fn more_options() -> Html {
     html! {
         div.stack {
             (text("Time format", "time-format", "Detected, or such as %d/%m/%Y %H:%M"))
@@ -113,15 +113,15 @@ fn more_options() -> Markup {
     }
 }
 
-fn title(label: &str, flag: &str) -> Markup {
+fn title(label: &str, flag: &str) -> Html {
     html! { span { (label) " " code.flag aria-hidden="true" { "--" (flag) } } }
 }
 
-fn text(label: &str, flag: &str, placeholder: &str) -> Markup {
+fn text(label: &str, flag: &str, placeholder: &str) -> Html {
     html! { label { (title(label, flag)) input name=(flag) placeholder=(placeholder) autocomplete="off" autocapitalize="none"; } }
 }
 
-fn choice(label: &str, flag: &str, options: &[(&str, &str)]) -> Markup {
+fn choice(label: &str, flag: &str, options: &[(&str, &str)]) -> Html {
     html! {
         label {
             (title(label, flag))
@@ -130,6 +130,6 @@ fn choice(label: &str, flag: &str, options: &[(&str, &str)]) -> Markup {
     }
 }
 
-fn time_column(label: &str, default: &str) -> Markup {
+fn time_column(label: &str, default: &str) -> Html {
     choice(label, "ts", &[("", default)])
 }

@@ -2,7 +2,7 @@
 
 use import::export_schema::Role;
 use import::{Sample, Summary, TableName};
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{DataType, Error, SqlDialect};
 
 use crate::pages::query::names::qualified;
@@ -37,7 +37,7 @@ impl Report {
         self.error.is_none() && self.summary.as_ref().is_some_and(|summary| summary.rows > summary.skipped)
     }
 
-    pub fn render(&self) -> Markup {
+    pub fn render(&self) -> Html {
         let closing = self.summary.iter().flat_map(|summary| &summary.notes);
         let notes = Vec::from_iter(self.notes.iter().chain(closing));
         html! {
@@ -62,7 +62,7 @@ impl Report {
         }
     }
 
-    fn outcome(&self, summary: &Summary) -> Markup {
+    fn outcome(&self, summary: &Summary) -> Html {
         let TableName { database, table } = &self.into;
         let name = qualified(&[database, table], SqlDialect::Tdengine);
         let sql = format!("SELECT * FROM {name} LIMIT 1000;");
@@ -89,7 +89,7 @@ impl Report {
         }
     }
 
-    fn rejected_lines(&self) -> Markup {
+    fn rejected_lines(&self) -> Html {
         let count = self.summary.as_ref().map_or(0, |summary| summary.skipped);
         html! {
             h3 { "Rejected lines" @if count > REJECTED_MAX as u64 { " (the first " (REJECTED_MAX) ")" } }
@@ -111,7 +111,7 @@ fn without_file(message: &str) -> &str {
     message.find(" line=").and_then(|at| message.get(at + 1..)).unwrap_or(message)
 }
 
-fn first_rows(sample: &Sample) -> Markup {
+fn first_rows(sample: &Sample) -> Html {
     let columns = || sample.columns.iter().take(COLUMNS_MAX);
     let is_number = |data_type: Option<DataType>| data_type.is_some_and(|of| of.is_numeric());
     html! {

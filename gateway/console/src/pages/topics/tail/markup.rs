@@ -1,7 +1,7 @@
 //! The tail's panel, and the updates that `assets/topic-tail.js` applies to it.
 
 use engine::TopicStatus;
-use maud::{Markup, html};
+use maud::{Html, html};
 use model::{Error, Precision, VgroupId, Zone, format_timestamp};
 
 use super::cursor::Cursor;
@@ -15,7 +15,7 @@ const STARTS: [(u32, &str); 5] =
 const DEFAULT_START_S: u32 = 900;
 const NAMED_FAILURES_MAX: usize = 5;
 
-pub(in crate::pages::topics) fn panel(topic: &TopicStatus) -> Markup {
+pub(in crate::pages::topics) fn panel(topic: &TopicStatus) -> Html {
     if !topic.may_subscribe {
         let next_step = html! { "Ask its owner, " (topic.info.creator) ", to grant it." };
         let refusal = empty("The tail needs SUBSCRIBE on this topic", next_step);
@@ -64,7 +64,7 @@ pub(super) struct Update {
 
 impl Update {
     /// The rows are newest first. The script puts each value into the column that its cell names.
-    pub fn render(&self, zone: Zone) -> Markup {
+    pub fn render(&self, zone: Zone) -> Html {
         let Entries { kept, omitted } = &self.entries;
         let note = |text: String| html! { tr.tail-note { td data-is-wide { (text) } } };
         html! {
@@ -85,7 +85,7 @@ impl Update {
         }
     }
 
-    fn problems(&self) -> Markup {
+    fn problems(&self) -> Html {
         let more = self.failures.len().saturating_sub(NAMED_FAILURES_MAX);
         html! {
             @for (vgroup, error) in self.failures.iter().take(NAMED_FAILURES_MAX) {
@@ -96,7 +96,7 @@ impl Update {
     }
 }
 
-fn row(entry: &Entry, zone: Zone) -> Markup {
+fn row(entry: &Entry, zone: Zone) -> Html {
     let received =
         entry.received_ns.map(|time_ns| format_timestamp(time_ns / 1_000_000, Precision::Ms, zone));
     // `2026-03-01T08:00:00.000`, without the zone's offset.
