@@ -4,7 +4,7 @@ use model::{Code, SqlDialect, Zone};
 
 use super::{Fixture, PASSWORD, log_in};
 use crate::resolve::Found;
-use crate::{Outcome, Session, SqlSettings};
+use crate::{Outcome, Session};
 
 async fn meters() -> Fixture {
     let db = Fixture::new().await;

@@ -1,4 +1,3 @@
-use std::assert_matches;
 use std::time::Duration;
 
 use model::Code;
@@ -42,7 +41,7 @@ fn only_notifications_without_a_limit_on_retries_are_given_up_when_refused() {
         let (json, input) =
             (SecretJson(configuration.to_string()), Input { reads_alerts, ..Input::default() });
         let config = Config::parse(SinkType::Http, &json, input, &Settings::default()).unwrap();
-        assert_matches!(config.sink, SinkConfig::Http(http) if http.gives_up_refused == expected);
+        assert!(matches!(config.sink, SinkConfig::Http(http) if http.gives_up_refused == expected));
     }
 }
 

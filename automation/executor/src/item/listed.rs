@@ -164,7 +164,6 @@ impl<'de> Visitor<'de> for Members {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
 
     use model::Precision;
     use model::dead_letter::Content as Kept;
@@ -203,6 +202,6 @@ mod tests {
         }
         let item = read(row, Some(SCHEMA), false).unwrap();
         assert_eq!((item.table(), item.timestamp()), (Some("d1"), 1000));
-        assert_matches!(read(cases[2].0, None, false).unwrap().content(), Content::Meta(_));
+        assert!(matches!(read(cases[2].0, None, false).unwrap().content(), Content::Meta(_)));
     }
 }

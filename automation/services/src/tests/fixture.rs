@@ -8,7 +8,7 @@ use arrow::util::display::array_value_to_string;
 use engine::{Engine, IntegrationLimits, Limits, Outcome, Session};
 use model::rules::{Chain, ChainCompiler, Import, Imported, NodeId, RuleCatalog};
 use model::source_pack::{KafkaRecord, Message, Messages};
-use model::{ClusterLevel, Error, Origin, Result, Zone};
+use model::{Error, Origin, Result, Zone};
 use node::local::LocalNode;
 use node::local::data_dir::DataDir;
 use query::engine::EngineSettings;
@@ -164,7 +164,7 @@ impl ChainCompiler for NoFiles {
         Ok(vec![NodeId { chain: chain.id, node: 1 }])
     }
 
-    fn test_script(&self, _: &str, _: ClusterLevel) -> Result<String> {
+    fn test_script(&self, _: &str) -> Result<String> {
         unreachable!()
     }
 }

@@ -1,6 +1,5 @@
 //! Long polls and byte limits, on partitions in memory and with paused time.
 
-use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::BoxFuture;
@@ -351,7 +350,7 @@ fn no_module_imports_a_higher_layer() {
 fn a_partition_without_a_vnode_refuses_every_offset_but_its_end() {
     assert!(without_vnode(KafkaPartitionState::Served, 7).is_none());
     for (state, end) in [(KafkaPartitionState::Lost, 0), (KafkaPartitionState::Ended { next_row: 9 }, 9)] {
-        assert_matches!(without_vnode(state, 7), Some(Slot::Refused(ErrorCode::OffsetOutOfRange)));
-        assert_matches!(without_vnode(state, end), Some(Slot::Ended(at)) if at == end);
+        assert!(matches!(without_vnode(state, 7), Some(Slot::Refused(ErrorCode::OffsetOutOfRange))));
+        assert!(matches!(without_vnode(state, end), Some(Slot::Ended(at)) if at == end));
     }
 }

@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::spec::{Access, ColumnSpec, DatabaseSpec, Grant, StableSpec};
-use crate::state::{ClusterCommand, Command, Metadata, ROOT, Snapshot, ViewDefinition, ViewSpec};
+use crate::state::{Command, Metadata, ROOT, Snapshot, ViewDefinition, ViewSpec};
 
 const USERS: [&str; 3] = ["ann", "bob", "public"];
 const DATABASES: [&str; 2] = ["d", "e"];

@@ -1,4 +1,3 @@
-use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +34,7 @@ fn call(script: &Script, data: &str) -> [Call; 1] {
 
 #[track_caller]
 fn assert_text(answers: &[Answer], expected: &str) {
-    assert_matches!(answers, [Ok(Returned::Text(text))] if text == expected);
+    assert!(matches!(answers, [Ok(Returned::Text(text))] if text == expected));
 }
 
 /// Submits all of `data` before the first batch is sent.

@@ -1,7 +1,5 @@
 //! The previous release reads these messages.
 
-use std::assert_matches;
-
 use format_testing::frozen::Types;
 use mnode::{
     ChangeId, ConsumerAssignment, ConsumerRow, DatabaseSpec, Executors, HeartbeatReply, SubscriptionRow,
@@ -39,7 +37,7 @@ fn options_that_postcard_skips_reach_the_leader() {
         let spec = Box::new(DatabaseSpec { name: "d".into(), if_not_exists: false, options });
         decode(&encode(&MetadataChange::CreateDatabase(spec).for_peer()).unwrap()).unwrap()
     };
-    assert_matches!(sent(0), MetadataChange::CreateDatabase(_));
-    assert_matches!(sent(60),
-        MetadataChange::CreateDatabaseWithOptions { options, .. } if options == [DatabaseChange::WalUnreadPeriodS(60)]);
+    assert!(matches!(sent(0), MetadataChange::CreateDatabase(_)));
+    assert!(matches!(sent(60),
+        MetadataChange::CreateDatabaseWithOptions { options, .. } if options == [DatabaseChange::WalUnreadPeriodS(60)]));
 }

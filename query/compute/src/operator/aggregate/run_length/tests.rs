@@ -1,6 +1,5 @@
 //! Shows which path a batch takes. `tests/dialect/grouping.rs` compares the answers with DataFusion's.
 
-use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -274,7 +273,7 @@ fn scattered_groups_are_reduced_with_and_without_lanes() {
     for (count, is_masked) in [(9, false), (9, true), (700, false), (700, true)] {
         let keys = integers(|_| Some(random.random_range(0..count)));
         let local = Splitter::default().split(&[&keys], values.len()).unwrap();
-        assert_matches!(local.layout, Layout::Scattered(_));
+        assert!(matches!(local.layout, Layout::Scattered(_)));
         let is_selected = |row: usize| !is_masked || !row.is_multiple_of(3);
         let mut expected = vec![0_u64; local.len()];
         for row in (0..values.len()).filter(|row| is_selected(*row)) {
