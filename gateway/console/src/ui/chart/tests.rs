@@ -188,7 +188,7 @@ fn sparklines_share_a_scale() {
     let lines = Vec::from_iter(sparklines([peak(10.0), peak(1_000.0)]).into_iter().map(String::from));
     assert!(lines[0].contains(r#"cy="99.00%""#));
     assert!(lines[1].contains(r#"cy="0.00%""#));
-    assert!(sparklines([peak(10.0)])[0].contains(r#"cy="90.00%""#));
+    assert!(sparklines([peak(10.0)]).remove(0).into_string().contains(r#"cy="90.00%""#));
 }
 
 #[test]
