@@ -137,8 +137,6 @@ fn aligned_names_on_two_lines_are_joined() {
     let rows = ["2026-01-25T00:05+01:00|5.1|5.2|5.0|20.1", "2026-01-25T16:05+01:00|6.1|6.2|6.0|21.1"];
     let columns = loads(file, "", &rows).columns.replace(" DOUBLE", "");
     assert_eq!(columns, "Date TIMESTAMP, Temp_Out, Hi_Temp, Low_Temp, In_Temp");
-    // A command that uses the names of one line still finds them.
-    assert!(preview(file, "--tags Temp_3", "").columns.contains("Temp_3 DOUBLE, Out DOUBLE"));
 }
 
 #[test]

@@ -133,7 +133,7 @@ fn messy_csv(random: &mut StdRng) -> Vec<u8> {
     let (delimiter, end) =
         (pick(random, &[",", ";", "\t", ", "], &[","]), pick(random, &["\n", "\r\n", "\r"], &["\n"]));
     let (is_iso, is_time_last) = (random.random(), random.random_ratio(1, 4));
-    let mut content = Vec::new();
+    let mut content = String::new();
     for line in 0..300 {
         let minute = line / 2 + random.random_range(0..3);
         let time = match is_iso {
@@ -158,12 +158,12 @@ fn messy_csv(random: &mut StdRng) -> Vec<u8> {
         let row = cells.join(delimiter);
         let (marked, trailing) = (format!("\u{feff}{row}"), format!("{row}{delimiter}"));
         let odd = ["", "# note", "Total", &marked, &trailing];
-        content.extend(if line == 0 { &row } else { pick(random, &[&row], &odd) }.as_bytes());
-        content.extend((line > 100 && random.random_ratio(1, 200)).then_some(b'x'));
-        content.extend(end.as_bytes());
+        content.push_str(if line == 0 { &row } else { pick(random, &[&row], &odd) });
+        content.extend((line > 100 && random.random_ratio(1, 200)).then_some('x'));
+        content.push_str(end);
     }
-    content.truncate(content.len() - random.random_range(0..4));
-    content
+    content.truncate(content.floor_char_boundary(content.len() - random.random_range(0..4)));
+    content.into_bytes()
 }
 
 fn messy_json(random: &mut StdRng) -> Vec<u8> {
