@@ -150,7 +150,6 @@ impl ClusterNode {
             };
             let disk_watch = DiskWatch::new(disk);
             let disk = disk_watch.disk();
-            let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             let identity = identify(&*disk, &data_dir, &connector, &endpoint, &zone, &join).await?;
             let (started_empty, lacks_join) = (is_founded(&*disk, &data_dir)?, join.is_empty());
             let links = Arc::new(Links::new(&identity, connector));
@@ -159,6 +158,7 @@ impl ClusterNode {
             let expects_quorum = registrar.announce().await?;
             // After the refusals above, which leave an older directory to its release.
             data_dir.raise_format(ClusterLevel::PREVIOUS).await?;
+            let clock_keeper = ClockKeeper::start(&clock, &disk, &data_dir).await;
             // Later, a frozen file system would block a runtime thread here. After a failure, the first use tries again.
             drop(data_dir.scratch_parent(&*disk));
             let network = Network::start(links.id, Arc::<Links>::clone(&links), random_id());
