@@ -144,6 +144,8 @@ impl Loading {
     }
 
     fn store(&self, manifest: Manifest) -> Result<Store> {
+        #[cfg(test)]
+        store::lower_thresholds();
         let options = StoreOptions {
             dir: self.dir.join(DATA_DIR),
             precision: self.database.options.precision,

@@ -9,9 +9,10 @@ use query::source::TimeRange;
 use super::cut_offs::CutOffs;
 use super::manifest::{DeleteScope, FileMeta, Tombstone};
 use super::rows::Segment;
+use crate::threshold::Threshold;
 
 /// A scan searches a tombstone with more tables instead of indexing it. The expiry of a policy can list most children.
-const INDEXED_TABLES_MAX: usize = if cfg!(test) { 1 } else { 1_024 };
+const INDEXED_TABLES_MAX: Threshold<usize> = Threshold { normal: 1_024, in_tests: 1 };
 
 /// All deletions of a vnode. Shared with readers and copied on write.
 #[derive(Clone, Debug, Default)]
@@ -117,7 +118,7 @@ impl Deletions {
             found.newest = found.newest.max(tombstone.version);
             match &tombstone.scope {
                 DeleteScope::All => found.all.push(cut),
-                DeleteScope::Tables(tables) if tables.len() > INDEXED_TABLES_MAX => {
+                DeleteScope::Tables(tables) if tables.len() > INDEXED_TABLES_MAX.get() => {
                     found.of_many.push((Arc::clone(tables), cut));
                 }
                 DeleteScope::Tables(tables) => {

@@ -26,7 +26,7 @@
 //! 11. `rows`, `stored`, `manifest`: row sets, keys and batches; the list of data files and its stored form.
 //! 12. [`cold`]: objects, stubs and the block cache of the cold tier.
 //! 13. `budget`, `foreground`: memory accounting; tracking of running writes and scans.
-//! 14. `block`, [`conversion`], `disk_size`, `time_range`, `value_array`: basic types and helpers.
+//! 14. `block`, [`conversion`], `disk_size`, `threshold`, `time_range`, `value_array`: basic types and helpers.
 
 mod block;
 mod budget;
@@ -55,6 +55,7 @@ mod rows;
 mod scan;
 mod store;
 mod stored;
+mod threshold;
 mod tiering;
 mod time_range;
 mod value_array;
@@ -87,6 +88,7 @@ pub use repair::RepairJob;
 pub use rows::{FoundTables, FoundTag, KeyedTag, Selection, TableDirectory, bucket_of, bucket_range};
 pub use scan::{BlockScan, FileList, IntegerLimits, LastCacheLoad, Outliers, ScanPlan, StoreSnapshot};
 pub use store::{Store, StoreOptions};
+pub use threshold::lower_thresholds;
 pub use tiering::is_old;
 pub use time_range::covering;
 pub use value_array::value_array;

@@ -16,6 +16,7 @@ use query::source::TimeRange;
 use super::progress::CompactionSize;
 use crate::deletions::Deletions;
 use crate::file::{DataFile, owner_files, owner_range};
+use crate::threshold::Threshold;
 
 /// Maximum input files per job, since each input buffers a few batches.
 const FILES_MAX: usize = 32;
@@ -25,7 +26,7 @@ const FILES_MIN: usize = 4;
 const BYTES_MAX: u64 = 4 << 30;
 /// A file up to this size joins the newer ones however few rows they have. It is quickly rewritten, and its footer and its
 /// last block on the disk are a large part of it. Lower in tests, so that small data sets have large files too.
-const SMALL_BYTES_MAX: u64 = if cfg!(test) { 100 } else { 64 << 10 };
+const SMALL_BYTES_MAX: Threshold<u64> = Threshold { normal: 64 << 10, in_tests: 100 };
 /// A file is rewritten once 1/n of its rows are deleted.
 const DELETED_RATIO: u64 = 4;
 
@@ -179,7 +180,7 @@ fn pick_automatic(
         bytes = bytes.saturating_add(file.meta.bytes);
         // Add a large file only if it has no more rows than those already picked. A row is then rewritten once per
         // doubling of its bucket. Byte sizes would mislead, because small files have more overhead per row.
-        let is_similar = rows == 0 || file.meta.rows <= rows || file.meta.bytes <= SMALL_BYTES_MAX;
+        let is_similar = rows == 0 || file.meta.rows <= rows || file.meta.bytes <= SMALL_BYTES_MAX.get();
         if !is_similar || bytes > BYTES_MAX || files.len() - at > FILES_MAX {
             break;
         }
@@ -275,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_small_file_joins_newer_ones_with_fewer_rows() {
-        let small = SMALL_BYTES_MAX;
+        let small = SMALL_BYTES_MAX.get();
         let files = [file(9_000, small + 1), file(900, small), file(90, small), file(9, small)];
         let (files, deletions) = (Vec::from_iter(&files), Deletions::default());
         assert_eq!(pick_automatic(&files, &deletions, false), Some((1, 4)));

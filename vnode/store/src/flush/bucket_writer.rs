@@ -107,7 +107,7 @@ impl BucketWriter<'_> {
             let Some(batch) = self.batch(merged, presence, &schema)? else { continue };
             if let Some(spec) = spec.take() {
                 let (disk, dir) = (Arc::clone(&self.options.disk), &self.options.dir);
-                let is_small = !more && batch.ticks.len() < FILE_ROWS_MIN;
+                let is_small = !more && batch.ticks.len() < FILE_ROWS_MIN.get();
                 let scalings = if is_small { &Scalings::new() } else { scalings };
                 writer = Some(FileWriter::create(disk, dir, spec, &schema, scalings)?);
             }

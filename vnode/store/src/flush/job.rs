@@ -124,7 +124,7 @@ impl FlushJob {
         let Some(schema) = schemas.schema(owner).filter(|_| !gone) else { return Ok(Vec::new()) };
         let summary = self.memtable.summary(owner).invariant("a listed owner has rows")?;
         let scalings = match summary.rows {
-            ..FILE_ROWS_MIN => Scalings::new(),
+            rows if rows < FILE_ROWS_MIN.get() => Scalings::new(),
             _ => choose_all(&schema, |column, data_type| self.sample(owner, column, data_type))?,
         };
         let owner = OwnerFlush { job: self, schemas, owner, schema, summary, scalings };

@@ -18,13 +18,14 @@ use query::source::{BlockSum, TimeRange};
 use super::schema::column_id;
 use crate::conversion::number_type;
 use crate::rows::Run;
+use crate::threshold::Threshold;
 
 /// Key in the footer's metadata.
 pub(crate) const KEY: &str = "tidemark.blocks";
 /// Maximum rows per block.
 const ROWS_MAX: usize = 8_192;
 /// Shorter runs get no block. Lower in tests, so that small data sets have blocks too.
-const ROWS_MIN: usize = if cfg!(test) { 4 } else { 128 };
+const ROWS_MIN: Threshold<usize> = Threshold { normal: 128, in_tests: 4 };
 /// Integers stored per block and column.
 pub(crate) const COLUMN_NUMBERS: usize = 6;
 /// Integers stored once per block: first row, row count, first and last timestamp.
@@ -81,7 +82,7 @@ impl BlockSumsWriter {
             let edge = self.edge.take().filter(|(table, _)| *table == run.table);
             let (continues, mut few) = (edge.is_some(), None);
             self.blocks.blocks.extend(edge.and_then(|(_, few)| few));
-            if run.end - start >= ROWS_MIN || continues {
+            if run.end - start >= ROWS_MIN.get() || continues {
                 let parts = (run.end - start).div_ceil(ROWS_MAX).max(1);
                 let rows = (run.end - start).div_ceil(parts).max(1);
                 for from in (start..run.end).step_by(rows) {
@@ -257,7 +258,7 @@ mod tests {
 
     /// Writes a short run of table 1, and the remaining rows as table 2.
     fn written(values: Vec<Option<i32>>, floats: Vec<f32>) -> Blocks {
-        let runs = [(1, ROWS_MIN - 1), (2, values.len())];
+        let runs = [(1, ROWS_MIN.get() - 1), (2, values.len())];
         written_in_batches(values, floats, &[&runs])
     }
 
@@ -317,7 +318,7 @@ mod tests {
 
     #[test]
     fn blocks_cover_a_table_across_batch_boundaries() {
-        let few = ROWS_MIN - 1;
+        let few = ROWS_MIN.get() - 1;
         // The second batch has a short tail of table 1 and a short head of table 2. Table 3 is short in total.
         let batches: [&[(u64, usize)]; 3] =
             [&[(1, 100)], &[(1, 100 + few), (2, 100 + 2 * few)], &[(2, 300), (3, 300 + few)]];

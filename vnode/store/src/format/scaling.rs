@@ -10,12 +10,13 @@ use arrow_schema::DataType as Arrow;
 use model::{ColumnId, DataType, Result, TableSchema};
 
 use super::scaled::{ROUNDER, Rule, Scale, narrow};
+use crate::threshold::Threshold;
 
 /// Values of a column that the choice needs.
 pub(crate) const SAMPLE_VALUES: usize = 2_048;
 /// In a smaller file, the metadata of the exceptions leaf outweighs the gain. Lower in tests, so that small data sets
 /// have scaled columns too.
-pub(crate) const FILE_ROWS_MIN: usize = if cfg!(test) { 4 } else { 128 };
+pub(crate) const FILE_ROWS_MIN: Threshold<usize> = Threshold { normal: 128, in_tests: 4 };
 /// Integers of an INT32 leaf, which is a DECIMAL of 9 digits, are below this.
 const INT32_END: u64 = 1_000_000_000;
 /// Integers of an INT64 leaf are below this.

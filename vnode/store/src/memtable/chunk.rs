@@ -9,13 +9,14 @@ use std::sync::Arc;
 use query::source::TimeRange;
 
 use super::block::MemBlock;
+use crate::threshold::Threshold;
 
 /// A unit is sealed at this many rows. Lower in tests, so that small data sets have chunks too.
-const UNIT_ROWS: usize = if cfg!(test) { 64 } else { 16 * 1024 };
+const UNIT_ROWS: Threshold<usize> = Threshold { normal: 16 * 1024, in_tests: 64 };
 /// Or at this many blocks, because reading a small block costs more than its rows.
 const UNIT_BLOCKS: usize = 256;
 /// The numbers of units that a chunk can have, largest first. Each divides the one before.
-const CHUNK_UNITS: [usize; 2] = if cfg!(test) { [4, 2] } else { [64, 8] };
+const CHUNK_UNITS: Threshold<[usize; 2]> = Threshold { normal: [64, 8], in_tests: [4, 2] };
 /// Units are not combined beyond this many rows, which bounds the step that regroups them.
 const CHUNK_ROWS_MAX: usize = 2 << 20;
 
@@ -51,7 +52,7 @@ impl Units {
     pub(super) fn push(&mut self, block: Arc<MemBlock>) {
         self.open_rows += block.ticks.len();
         self.open.push(block);
-        if self.open_rows >= UNIT_ROWS || self.open.len() >= UNIT_BLOCKS {
+        if self.open_rows >= UNIT_ROWS.get() || self.open.len() >= UNIT_BLOCKS {
             self.sealed.push(Arc::new(Unit::of(std::mem::take(&mut self.open))));
             self.open_rows = 0;
         }
@@ -76,7 +77,7 @@ impl Units {
         let needed = |units: &[Arc<Unit>]| units.iter().filter(|unit| overlaps(unit.time)).count();
         let (mut chunks, mut at) = (Vec::new(), 0_usize);
         while let Some(one) = visible.get(at..=at) {
-            let aligned = CHUNK_UNITS.into_iter().filter(|count| at.is_multiple_of(*count));
+            let aligned = CHUNK_UNITS.get().into_iter().filter(|count| at.is_multiple_of(*count));
             let units = aligned.filter_map(|count| visible.get(at..at + count)).find(|units| {
                 2 * needed(units) > units.len()
                     && units.iter().map(|unit| unit.rows).sum::<usize>() <= CHUNK_ROWS_MAX

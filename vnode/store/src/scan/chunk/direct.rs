@@ -21,9 +21,10 @@ use crate::scan::pruning::TopNScan;
 use crate::scan::row_filter::RowFilters;
 use crate::scan::row_selection::select_rows;
 use crate::scan::summaries::{AggregatedBlocks, Summing};
+use crate::threshold::Threshold;
 
 /// With fewer rows in the average span of a page, reading them is as fast as using their sums.
-const SUMMED_ROWS_MIN: usize = if cfg!(test) { 4 } else { 64 };
+const SUMMED_ROWS_MIN: Threshold<usize> = Threshold { normal: 64, in_tests: 4 };
 
 /// A running scan of one chunk.
 #[derive(Debug)]
@@ -131,7 +132,11 @@ impl ChunkScan {
     }
 
     fn has_long_spans(&self, page: usize) -> bool {
-        self.reader.layout.pages.get(page).is_some_and(|page| page.rows >= page.spans.len() * SUMMED_ROWS_MIN)
+        self.reader
+            .layout
+            .pages
+            .get(page)
+            .is_some_and(|page| page.rows >= page.spans.len() * SUMMED_ROWS_MIN.get())
     }
 
     pub(in crate::scan) fn is_finished(&self) -> bool {

@@ -9,9 +9,10 @@ use query::source::TimeRange;
 
 use crate::memtable::{Chunk, MemBlock, TableNumbers};
 use crate::scan::plan::BATCH_ROWS;
+use crate::threshold::Threshold;
 
 /// The most rows of a page. Lower in tests, so that small data sets have several.
-pub(super) const PAGE_ROWS: usize = if cfg!(test) { BATCH_ROWS / 64 } else { BATCH_ROWS };
+pub(super) const PAGE_ROWS: Threshold<usize> = Threshold { normal: BATCH_ROWS, in_tests: BATCH_ROWS / 64 };
 
 /// Consecutive rows of one block and table.
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,7 +77,9 @@ impl Page {
         blocks: &[&MemBlock],
     ) -> Result<&'a [Piece]> {
         let (start, mut count) = (self.rows, 0);
-        while let Some(piece) = pieces.get(count).filter(|next| self.rows + next.rows().len() <= PAGE_ROWS) {
+        while let Some(piece) =
+            pieces.get(count).filter(|next| self.rows + next.rows().len() <= PAGE_ROWS.get())
+        {
             self.rows += piece.rows().len();
             count += 1;
         }
@@ -145,7 +148,7 @@ fn by_table(blocks: &[&MemBlock], numbers: &TableNumbers) -> Option<(Vec<Piece>,
     let mut next = vec![0_u32; numbers.end()];
     for block in blocks {
         block.try_for_each_run(|table, rows| {
-            *next.get_mut(table)? += narrow(rows.len().div_ceil(PAGE_ROWS));
+            *next.get_mut(table)? += narrow(rows.len().div_ceil(PAGE_ROWS.get()));
             Some(())
         })?;
     }
@@ -163,7 +166,7 @@ fn by_table(blocks: &[&MemBlock], numbers: &TableNumbers) -> Option<(Vec<Piece>,
         block.try_for_each_run(|table, mut rows| {
             let next = next.get_mut(table)?;
             while !rows.is_empty() {
-                let end = rows.end.min(rows.start + PAGE_ROWS);
+                let end = rows.end.min(rows.start + PAGE_ROWS.get());
                 *pieces.get_mut(*next as usize)? = Piece::new(at, rows.start..end);
                 (*next, rows.start) = (*next + 1, end);
             }
@@ -218,7 +221,7 @@ fn sorted_rows(pieces: &[Piece], blocks: &[&MemBlock]) -> Result<Vec<Piece>> {
     for (_, Reverse(block), row) in rows {
         match sorted.last_mut() {
             Some(last)
-                if last.block() == block && last.rows().end == row && last.rows().len() < PAGE_ROWS =>
+                if last.block() == block && last.rows().end == row && last.rows().len() < PAGE_ROWS.get() =>
             {
                 last.len += 1;
             }

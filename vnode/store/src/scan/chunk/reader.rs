@@ -86,7 +86,7 @@ impl ChunkRows {
 
     /// An upper bound on the size of a projected page.
     pub(in crate::scan) fn page_bytes(&self) -> usize {
-        self.row_bytes * PAGE_ROWS
+        self.row_bytes * PAGE_ROWS.get()
     }
 
     /// Leaves out the ascending `tables`.
