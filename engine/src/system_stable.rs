@@ -8,9 +8,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use mnode::{Database, Metadata};
 use model::mqtt::OVERFLOW_COLUMN;
-use model::{
-    Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, VARCHAR_BYTES_MAX, Value,
-};
+use model::{Code, ColumnDef, DataType, DatabaseInfo, Error, Precision, Result, StableInfo, Value};
 
 use crate::engine::Engine;
 
@@ -57,7 +55,7 @@ impl SystemStable<&str> {
     }
 
     /// `None` if it does not exist yet. Fails if it or its database is not the server's. Its columns may have been
-    /// given more room since it was created. A table of MQTT messages may also have less.
+    /// given more room since it was created.
     pub fn find(&self, metadata: &Metadata) -> Result<Option<CheckedStable>> {
         let Ok(database) = metadata.catalog().database(self.database) else { return Ok(None) };
         check_database(metadata, database)?;
@@ -125,22 +123,10 @@ fn are_declared(columns: &[ColumnDef], declared: &[(&str, DataType)]) -> bool {
         [first @ .., last] if last.named() == (OVERFLOW_COLUMN, DataType::Blob) => first,
         all => all,
     };
-    // Releases before 0.6.0 created the tables of MQTT messages with short columns, which their writer widens.
-    let (declared, may_be_short) = match declared {
-        [first @ .., (name, _)] if *name == OVERFLOW_COLUMN => (first, true),
-        all => (all, false),
-    };
     let holds = |(column, (name, data_type)): (&ColumnDef, &(&str, DataType))| {
         let found = column.data_type;
         let has_more_room = data_type.widens_to(found) || (found.is_blob() && data_type.converts_to(found));
-        let is_short = matches!(
-            (found, *data_type),
-            (DataType::Varbinary(_), DataType::Blob)
-                | (DataType::Varchar(_), DataType::Varchar(VARCHAR_BYTES_MAX))
-        );
-        column.name == *name
-            && !column.is_key
-            && (found == *data_type || has_more_room || (may_be_short && is_short))
+        column.name == *name && !column.is_key && (found == *data_type || has_more_room)
     };
     columns.len() == declared.len() && columns.iter().zip(declared).all(holds)
 }

@@ -47,7 +47,7 @@ fn mqtt_refuses_objects_that_are_not_the_servers() {
     server.sql("CREATE USER ann PASS 'Secret-1'; GRANT ALL ON *.* TO ann; CREATE DATABASE _mqtt VGROUPS 1");
     refused("its precision is not", "DROP DATABASE _mqtt");
     assert_eq!(rows(&server, "SHOW _mqtt.STABLES"), [""; 0]);
-    // A schema that the server accepts, with a forged retained message.
+    // An exact copy, with a forged retained message.
     as_ann(
         &server,
         "CREATE STABLE _mqtt.retained (ts TIMESTAMP, `payload` VARBINARY(60000), `qos` TINYINT, \

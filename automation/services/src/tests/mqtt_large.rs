@@ -1,4 +1,4 @@
-//! Large MQTT messages, in new tables and in those of earlier releases.
+//! MQTT messages that exceed the columns with which `_mqtt` starts.
 
 use std::sync::Arc;
 
@@ -50,37 +50,9 @@ fn shape(f: &Fixture) -> String {
     format!("{} {} {}", columns[1].data_type, columns[4].data_type, columns.len())
 }
 
-/// A server with the tables that releases before 0.6.0 created.
-async fn with_old_tables() -> Fixture {
-    let f = Fixture::new().await;
-    f.sql("CREATE DATABASE _mqtt VGROUPS 1 PRECISION 'ns'").await;
-    for (name, extra) in [
-        ("messages", "`retain` BOOL, `node` VARCHAR(255)"),
-        ("retained", "`received` TIMESTAMP, `expires` TIMESTAMP"),
-    ] {
-        f.sql(&format!(
-            "CREATE STABLE _mqtt.{name} (`ts` TIMESTAMP, `payload` VARBINARY(60000), `qos` TINYINT, \
-             `client_id` VARCHAR(1024), `props` VARCHAR(4096), {extra}) TAGS (`topic` VARCHAR(16382))"
-        ))
-        .await;
-    }
-    f
-}
-
 #[tokio::test]
-async fn new_tables_take_every_message_without_a_change() {
+async fn columns_widen_only_when_a_message_needs_it_and_queries_go_on() {
     let f = Fixture::new().await;
-    let small = publish(&f, retained("a/small", 2, &[])).await;
-    assert_eq!(shape(&f), "BLOB VARCHAR(65517) 8");
-    let large = publish(&f, retained("a/large", 70_000, &[5_000])).await;
-    let described = publish(&f, retained("a/props", 1, &[60_000; 3])).await;
-    assert_eq!(shape(&f), "BLOB VARCHAR(65517) 8");
-    assert_retained(&f, "a/+", &[&large, &described, &small]).await;
-}
-
-#[tokio::test]
-async fn old_columns_widen_when_a_message_needs_it_and_queries_go_on() {
-    let f = with_old_tables().await;
     let small = publish(&f, retained("a/small", 2, &[1])).await;
     publish(&f, retained("a/large", 60_000, &[])).await;
     assert_eq!(shape(&f), "VARBINARY(60000) VARCHAR(4096) 7");
@@ -113,7 +85,7 @@ async fn old_columns_widen_when_a_message_needs_it_and_queries_go_on() {
 
 #[tokio::test]
 async fn long_topics_and_properties_overflow_and_are_retained_whole() {
-    let f = with_old_tables().await;
+    let f = Fixture::new().await;
     // The tag ends within the second level, before a character that would not fit.
     let parent = format!("b/{}", "€".repeat(20_000));
     let first = publish(&f, retained(&format!("{parent}/1"), 1, &[1])).await;
@@ -136,7 +108,7 @@ async fn long_topics_and_properties_overflow_and_are_retained_whole() {
 
 #[tokio::test]
 async fn a_stream_that_prevents_widening_costs_only_the_large_message() {
-    let f = with_old_tables().await;
+    let f = Fixture::new().await;
     publish(&f, retained("c", 1, &[])).await;
     f.sql("CREATE DATABASE n VGROUPS 1 PRECISION 'ns'").await;
     let query =

@@ -7,11 +7,9 @@ use std::sync::Arc;
 use engine::service::{CheckedStable, SystemStable, changed_meanwhile};
 use futures::future::BoxFuture;
 use mnode::Metadata;
-use model::DataType::{Blob, Bool, Timestamp, TinyInt, Varchar};
+use model::DataType::{Bool, Timestamp, TinyInt, Varbinary, Varchar};
 use model::mqtt::{DATABASE, Filter, MESSAGES_TOPIC, OVERFLOW_COLUMN};
-use model::{
-    Code, Error, Result, StableInfo, TableInfo, TableKind, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX, Value,
-};
+use model::{Code, Error, Result, StableInfo, TableInfo, TableKind, VARCHAR_TAG_BYTES_MAX, Value};
 use query::topic::TopicDefinition;
 
 pub use self::widening::{MessageTable, RowSize, has_overflow};
@@ -21,6 +19,10 @@ use crate::service::SystemLogs;
 const VGROUPS_MIN: u32 = 4;
 const VGROUPS_MAX: u32 = 10;
 
+/// The length of `payload` until a message needs more.
+const PAYLOAD_BYTES: u16 = 60_000;
+/// The same for `props`.
+const PROPERTIES_BYTES: u16 = 4_096;
 /// The highest `max_client_id_bytes`.
 const CLIENT_ID_BYTES_MAX: u16 = 1_024;
 /// The longest address of a node.
@@ -47,18 +49,17 @@ fn query(has_overflow: bool) -> String {
     )
 }
 
-/// The columns that both super tables have, with `extra` before the last.
-const fn columns(extra: [(&str, model::DataType); 2]) -> [(&str, model::DataType); 8] {
+/// The columns that both super tables have, and then `extra`.
+const fn columns(extra: [(&str, model::DataType); 2]) -> [(&str, model::DataType); 7] {
     let [first, second] = extra;
     [
         ("ts", Timestamp),
-        ("payload", Blob),
+        ("payload", Varbinary(PAYLOAD_BYTES)),
         ("qos", TinyInt),
         ("client_id", Varchar(CLIENT_ID_BYTES_MAX)),
-        ("props", Varchar(VARCHAR_BYTES_MAX)),
+        ("props", Varchar(PROPERTIES_BYTES)),
         first,
         second,
-        (OVERFLOW_COLUMN, Blob),
     ]
 }
 

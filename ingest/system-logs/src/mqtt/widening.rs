@@ -1,7 +1,7 @@
-//! Migrates the `messages` and `retained` that a release before 0.6.0 has created. New ones take every message.
+//! Gives `messages` and `retained` the room that a large message needs.
 //!
-//! A column is altered once, by the first message that needs the room. The start of the server is not enough: a user's
-//! stream can prevent the change, and during a rolling upgrade an old node can still create a table.
+//! They start with the columns of earlier releases, whose clients may not know BLOB. Only a message that those
+//! releases could not store changes them.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::service::SystemLogs;
 /// The positions of the columns in both super tables.
 const PAYLOAD: usize = 1;
 const PROPERTIES: usize = 4;
-const OVERFLOW: usize = MESSAGES.columns.len() - 1;
+const OVERFLOW: usize = MESSAGES.columns.len();
 
 /// Three changes, each of which may also have to wait for another node's.
 const STEPS_MAX: usize = 8;
