@@ -36,6 +36,20 @@ fn a_legacy_encoding_must_be_named() {
 }
 
 #[test]
+fn the_advice_shows_what_its_encoding_gives() {
+    let file = WINDOWS_1250.encode("ts;place\n2026-01-25;Plzeň\n").0;
+    refused(&file, "", "--encoding windows-1252 if the line has \"Plzeò\"");
+}
+
+#[test]
+fn no_encoding_is_advised_for_a_damaged_line_of_utf8() {
+    for end in [&b"2026-01-25 10:00;1;\xf2\n"[..], b"2026-01-25 10:00;1;Plze\xc5"] {
+        let said = refused(&[CZECH.as_bytes(), end].concat(), "", "line=4 is not valid UTF-8");
+        assert!(said.contains("line 1 is UTF-8") && !said.contains("--encoding"), "{said}");
+    }
+}
+
+#[test]
 fn a_byte_order_mark_overrides_the_flag() {
     let (marked, expected) = (format!("\u{feff}{CZECH}"), preview(CZECH, "", "").rows);
     for file in [utf16(&marked), marked.into_bytes()] {

@@ -5,11 +5,11 @@
 
 use std::io::{ErrorKind, Read};
 
-use encoding_rs::{DecoderResult, Encoding, UTF_8};
+use encoding_rs::{DecoderResult, Encoding, UTF_8, WINDOWS_1252};
 use model::{Code, Error, Result};
 
 use super::source::Source;
-use crate::message::bad_line;
+use crate::message::{bad_line, excerpt};
 
 pub const CHUNK_BYTES: usize = 128 << 10;
 
@@ -19,7 +19,7 @@ pub fn encoding_of(source: &Source, flag: Option<&'static Encoding>) -> Result<&
     let (text, encoding, _) = flag.unwrap_or(UTF_8).decode(&head);
     // ASCII that was saved as UTF-16 or UTF-32 is valid in most encodings.
     if text.as_bytes().windows(6).any(|bytes| matches!(bytes, [1..=0xff, 0, 1..=0xff, 0, 1..=0xff, 0])) {
-        return Err(invalid(source, encoding, 1, "utf-16le"));
+        return Err(invalid(source, encoding, 1, "--encoding utf-16le or utf-16be"));
     }
     Ok(encoding)
 }
@@ -49,14 +49,14 @@ impl Decoder {
         if self.has_ended {
             return Ok(false);
         }
-        if self.decode(text)? {
-            return Ok(true);
+        match self.decode(text)? {
+            None => Ok(true),
+            Some(_) => Err(self.explain()?),
         }
-        Err(invalid(&self.source, self.inner.encoding(), self.invalid_line()?, "windows-1252"))
     }
 
-    /// Appends the next chunk up to its first invalid byte. Returns whether it has none.
-    fn decode(&mut self, text: &mut String) -> Result<bool> {
+    /// Appends the next chunk up to its first invalid byte. Returns the word with that byte, if there is one.
+    fn decode(&mut self, text: &mut String) -> Result<Option<Vec<u8>>> {
         // `read_to_end` would begin with small reads.
         let mut count = 0;
         while count < CHUNK_BYTES && !self.has_ended {
@@ -70,27 +70,46 @@ impl Decoder {
         let room = self.inner.max_utf8_buffer_length_without_replacement(count);
         text.reserve(room.ok_or_else(|| Error::internal("a chunk of text is too long"))?);
         let bytes = self.chunk.split_at(count).0;
-        let (result, _) = self.inner.decode_to_string_without_replacement(bytes, text, self.has_ended);
-        Ok(result == DecoderResult::InputEmpty)
+        let (result, read) = self.inner.decode_to_string_without_replacement(bytes, text, self.has_ended);
+        Ok((result != DecoderResult::InputEmpty).then(|| {
+            let in_word = |byte: &&u8| !byte.is_ascii() || byte.is_ascii_alphanumeric();
+            let before = bytes.iter().take(read).rev().take_while(in_word).count();
+            bytes.iter().skip(read - before).take_while(in_word).copied().collect()
+        }))
     }
 
     /// Reads the source again, so that valid files do not pay for counting lines.
-    fn invalid_line(&self) -> Result<u64> {
-        let (mut again, mut text) = (Self::open(&self.source, self.inner.encoding()), String::new());
-        let (mut line, mut previous, mut is_valid) = (1, 0, true);
-        while is_valid && !again.has_ended {
+    fn explain(&self) -> Result<Error> {
+        let (source, encoding) = (&self.source, self.inner.encoding());
+        let (mut again, mut text) = (Self::open(source, encoding), String::new());
+        let (mut line, mut previous, mut word, mut first_beyond_ascii) = (1, 0, None, u64::MAX);
+        while word.is_none() && !again.has_ended {
             text.clear();
-            is_valid = again.decode(&mut text)?;
+            word = again.decode(&mut text)?;
             for byte in text.bytes() {
                 line += u64::from(byte == b'\r' || (byte == b'\n' && previous != b'\r'));
                 previous = byte;
+                if !byte.is_ascii() {
+                    first_beyond_ascii = first_beyond_ascii.min(line);
+                }
             }
         }
-        Ok(line)
+        if encoding == UTF_8 && first_beyond_ascii < line {
+            return Ok(bad_line(source.name(), line, "is not valid UTF-8").hint(format!(
+                "correct or remove the line; line {first_beyond_ascii} is UTF-8, which another encoding would garble"
+            )));
+        }
+        // A wrong encoding gives no error, so the user must see its result before she takes the example.
+        let word = word.unwrap_or_default();
+        let example = format!(
+            "--encoding windows-1252 if the line has \"{}\", or windows-1250 for Central Europe",
+            excerpt(&WINDOWS_1252.decode_without_bom_handling(&word).0)
+        );
+        Ok(invalid(source, encoding, line, &example))
     }
 }
 
-/// The code is [`Code::InvalidEncoding`] only if another encoding, such as `example`, can be chosen.
+/// The code is [`Code::InvalidEncoding`] only if another encoding, such as that of `example`, can be chosen.
 fn invalid(source: &Source, encoding: &'static Encoding, line: u64, example: &str) -> Error {
     let error = bad_line(source.name(), line, &format!("is not valid {}", encoding.name()));
     match source.head() {
@@ -98,7 +117,7 @@ fn invalid(source: &Source, encoding: &'static Encoding, line: u64, example: &st
             "the file's byte order mark names this encoding; correct the line, or save the file as UTF-8",
         ),
         Ok(_) => Error::relayed(Code::InvalidEncoding, error.message())
-            .hint(format!("name the file's encoding, as in --encoding {example}, or correct the line")),
+            .hint(format!("name the file's encoding, as in {example}")),
         Err(unreadable) => unreadable,
     }
 }
