@@ -132,7 +132,13 @@ async fn count_rows(engine: &Engine, source: Arc<dyn VnodeSource>, sql: &str) ->
 
 #[tokio::test]
 async fn a_cast_does_not_fail_on_the_name_tag_or_row_of_a_hidden_table() {
-    const ROWS: usize = 200;
+    // Few rows stay in the memtable's open blocks, which are read in another way.
+    for count in [20, 200] {
+        cast_beside_a_hidden_table(count).await;
+    }
+}
+
+async fn cast_beside_a_hidden_table(count: usize) {
     let dir = tempfile::tempdir().unwrap();
     let vnode = open(dir.path(), &clock()).await;
     with_meter(&vnode).await;
@@ -141,8 +147,8 @@ async fn a_cast_does_not_fail_on_the_name_tag_or_row_of_a_hidden_table() {
     let tables = names.map(|name| child(name.into(), vec![Value::Int(1), Value::Text(name.into())]));
     vnode.create_tables(tables.into()).await.unwrap();
     for name in names {
-        let mut write = rows(&Vec::from_iter((0..).take(ROWS).map(|tick| (name, tick, 1))), None);
-        write.blocks[0].columns[2].1 = Arc::new(StringArray::from(vec![name; ROWS]));
+        let mut write = rows(&Vec::from_iter((0..).take(count).map(|tick| (name, tick, 1))), None);
+        write.blocks[0].columns[2].1 = Arc::new(StringArray::from(vec![name; count]));
         vnode.write(write).await.unwrap();
     }
     let visible = Vec::from(["1", "2"].map(|name| vnode.table(name).unwrap().uid));
@@ -151,9 +157,9 @@ async fn a_cast_does_not_fail_on_the_name_tag_or_row_of_a_hidden_table() {
     let engine = Engine::new(&EngineSettings { parallelism: 2, memory_bytes: 1 << 28 }).unwrap();
     for place in ["memory", "a file"] {
         for (template, expected) in [
-            ("SELECT ts FROM meter WHERE #::int > 0", 2 * ROWS),
-            ("SELECT ts FROM meter WHERE (v = 1 OR zone = 7) AND #::int > 1", ROWS),
-            ("SELECT ts FROM meter WHERE tbname IN ('1', 'secret') AND #::int > 0", ROWS),
+            ("SELECT ts FROM meter WHERE #::int > 0", 2 * count),
+            ("SELECT ts FROM meter WHERE (v = 1 OR zone = 7) AND #::int > 1", count),
+            ("SELECT ts FROM meter WHERE tbname IN ('1', 'secret') AND #::int > 0", count),
             ("SELECT #::int, count(*) FROM meter GROUP BY 1", 2),
             ("SELECT max(#::int) FROM meter", 1),
             ("SELECT DISTINCT #::int FROM meter", 2),

@@ -51,7 +51,11 @@ impl RowTables<'_> {
 
 impl TableValues {
     pub(super) fn names(tables: &FoundTables) -> Result<Self> {
-        Ok(Self::Names(Arc::new(StringArray::from_iter_values(tables.names()?))))
+        // A cast converts every entry of a dictionary, and would fail on the empty name of a hidden table.
+        let names = tables.names()?;
+        let visible = names.iter().copied().find(|name| !name.is_empty()).unwrap_or_default();
+        let names = names.iter().map(|name| if name.is_empty() { visible } else { *name });
+        Ok(Self::Names(Arc::new(StringArray::from_iter_values(names))))
     }
 
     pub(super) fn tags(tag: &FoundTag, data_type: &DataType) -> Result<Self> {
