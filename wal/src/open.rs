@@ -364,6 +364,6 @@ fn recover(
     let open = report.torn.is_none() && !segment.is_compressed();
     let segment = Arc::clone(segment);
     // An idle log holds no handle. The first append reopens the file.
-    let tail = Tail::new(segment, found.end, file_len, found.next);
+    let tail = Tail::new(segment, found.end, file_len);
     Ok((Tail { open, ..tail }, found))
 }

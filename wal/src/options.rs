@@ -16,8 +16,8 @@ pub struct Options {
     pub read_bytes: usize,
     /// The most plain bytes in one piece of a compressed segment. A seek decodes one piece.
     pub piece_bytes: usize,
-    /// A large append also writes zeros up to the next multiple of this, which later appends overwrite. A power of two
-    /// up to 64 KiB; 0 turns it off. The page cache takes an aligned range in one piece, and any other page by page.
+    /// An append that extends the file also writes zeros up to the next multiple of this, which later appends overwrite. A
+    /// power of two up to 64 KiB; 0 turns it off.
     pub filler_bytes: u64,
     /// Seed for the segment salts. Use a different value for each opening. Tests use a fixed one.
     pub salt_seed: u64,

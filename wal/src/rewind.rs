@@ -142,7 +142,7 @@ impl Writer {
         segment.truncate_index(end.offset);
         segment.publish_end(end.offset);
         self.last = before;
-        let tail = Tail::new(Arc::clone(segment), end, end.offset, from);
+        let tail = Tail::new(Arc::clone(segment), end, end.offset);
         self.tail = Some(Tail { file, used: true, open: false, reserved, ..tail });
         Ok(())
     }

@@ -24,7 +24,7 @@ use crate::{LastRecord, Rolling, Version};
 /// Pages are evicted in multiples of this, which no page cache folio crosses.
 const EVICT_BYTES: u64 = 2 << 20;
 
-/// The zeros that follow the blocks of a large append.
+/// The zeros that follow the blocks of an append.
 static FILLER: [u8; FILLER_BYTES_MAX] = [0; FILLER_BYTES_MAX];
 
 /// State that the writer lock protects.
@@ -67,8 +67,6 @@ pub(crate) struct Tail {
     pub(crate) reserved: u64,
     /// The last known file size. The bytes between `end` and this size are zeros.
     pub(crate) file_len: u64,
-    /// The log's next version when an append last crossed a multiple of `filler_bytes`.
-    pub(crate) last_step: Version,
     /// The offset up to which eviction has been considered.
     pub(crate) evicted: u64,
 }
@@ -112,19 +110,9 @@ impl Tail {
 }
 
 impl Tail {
-    /// A tail that continues at `end` with version `next`, in a file of `file_len` bytes.
-    pub(crate) fn new(segment: Arc<Segment>, end: End, file_len: u64, next: Version) -> Self {
-        Self {
-            segment,
-            file: None,
-            used: false,
-            end,
-            open: true,
-            reserved: 0,
-            file_len,
-            last_step: next,
-            evicted: 0,
-        }
+    /// A tail that continues at `end`, in a file of `file_len` bytes.
+    pub(crate) fn new(segment: Arc<Segment>, end: End, file_len: u64) -> Self {
+        Self { segment, file: None, used: false, end, open: true, reserved: 0, file_len, evicted: 0 }
     }
 
     /// The range that has become complete since the last call.
@@ -174,18 +162,13 @@ impl Tail {
         self.segment.unload_large_index();
     }
 
-    /// The zeros to write after a batch of `bytes`, up to an aligned offset. Later appends overwrite them. The page
-    /// cache takes a write with an aligned end in one piece, and any other page by page (decision 10). Returns no zeros
-    /// if their space cannot be preallocated, so that they never make a batch fail, or if the log was synced since the
-    /// last step, because frequent syncs would write the zeros to disk too.
+    /// The zeros to write after a batch of `bytes` that passes the file's end, up to an aligned offset. Later appends
+    /// overwrite them, so their fsyncs need not store a new file size (decision 10). Returns no zeros if their space cannot
+    /// be preallocated, so that they never make a batch fail.
     fn filler(&mut self, shared: &Shared, bytes: u64) -> &'static [u8] {
         let step = shared.options.filler_bytes.min(FILLER_BYTES_MAX as u64);
         let end = self.end.offset.saturating_add(bytes);
-        if step == 0 || end <= self.file_len || end / step == self.end.offset / step {
-            return &[];
-        }
-        let synced_since = shared.durable_next() > std::mem::replace(&mut self.last_step, shared.next());
-        if synced_since {
+        if end <= self.file_len {
             return &[];
         }
         let Some(to) = end.checked_next_multiple_of(step) else { return &[] };
@@ -322,7 +305,7 @@ impl Writer {
             close(&mut old, replaced);
         }
         tracing::debug!(dir = %shared.dir.display(), first = %header.first, "segment started");
-        let tail = Tail::new(segment, end, end.offset, header.first);
+        let tail = Tail::new(segment, end, end.offset);
         self.tail = Some(Tail { file: Some(file), used: true, ..tail });
         self.delete_superseded(shared, header.first);
     }

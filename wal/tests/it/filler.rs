@@ -1,4 +1,4 @@
-//! The zero filler after a large append. It is an optimization and must have no other effect.
+//! The zero filler after an append. It is an optimization and must have no other effect.
 
 use wal::{OpenReport, Options, SegmentState, Version, Wal, verify};
 use wal_sim::SimDisk;
@@ -60,20 +60,20 @@ fn small_appends_write_filler_once_per_step() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
     append(&wal, 0, 5);
-    assert_eq!(file_len(&disk), wal.size().bytes, "before the first step");
+    assert_eq!(file_len(&disk), STEP);
     append(&wal, 5, 40);
     assert_eq!(file_len(&disk), wal.size().bytes.next_multiple_of(STEP));
     assert_holds(&wal, 0, 40);
 }
 
 #[test]
-fn no_filler_while_each_append_is_synced() {
+fn synced_appends_change_the_file_size_once_per_step() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
-    for version in 0..5 {
-        append_large(&wal, version, version + 1);
+    for version in 0..40 {
+        append(&wal, version, version + 1);
         wal.sync().unwrap();
-        assert_eq!(file_len(&disk), wal.size().bytes);
+        assert_eq!(file_len(&disk), wal.size().bytes.next_multiple_of(STEP));
     }
 }
 
