@@ -1,8 +1,8 @@
 //! Writes on their way: which to send, which are answered, what to do about refusals. Synchronous; the driver does what
 //! it says.
 //!
-//! A small write goes up at once while few requests are on their way. Once [`REQUESTS_IN_FLIGHT`] are, writes wait and share
-//! the next request: a request costs both ends the same whether it holds one row or thousands.
+//! A small write goes up at once while few requests are on their way. Once [`REQUESTS_IN_FLIGHT`] are, writes briefly wait and
+//! share the next request: a request costs both ends the same whether it holds one row or thousands.
 //!
 //! A request leaves the window only behind every earlier one, so that when one has to be sent again, those after it for
 //! the same vgroup are sent again too: an older row never ends up over a newer one of the same instant. Sending twice is
@@ -22,6 +22,8 @@ use crate::retry::{RetryPolicy, cost};
 
 /// While so many requests for a vgroup are unanswered, small writes for it wait and share the next.
 const REQUESTS_IN_FLIGHT: usize = 2;
+/// They wait at most this long, so that they reach consumers and the next fsync while earlier answers wait for the disk.
+const HOLD_MAX: Duration = Duration::from_millis(1);
 /// Writes share a request up to about this many bytes. A request that has them waits for no answer.
 const SHARED_BYTES: usize = 256 << 10;
 /// Nor does one with a write of this many bytes.
@@ -59,6 +61,8 @@ struct Entry {
     counted: usize,
     refusals: u32,
     not_before: Duration,
+    /// Set once it has begun to wait for an answer.
+    held_until: Option<Duration>,
 }
 
 /// A request without an answer.
@@ -126,6 +130,7 @@ impl Entry {
             counted: 0,
             refusals: 0,
             not_before: Duration::ZERO,
+            held_until: None,
         }
     }
 
@@ -261,6 +266,7 @@ impl Window {
             }
             let in_flight = self.in_flight.entry(entry.vgroup).or_insert(InFlight { stream, requests: 0 });
             let is_elsewhere = in_flight.requests > 0 && in_flight.stream != stream;
+            let held_until = entry.held_until.unwrap_or_else(|| now.saturating_add(HOLD_MAX));
             match entry.state {
                 // Those behind it wait for its last.
                 State::Sent(_) if entry.one_by_one.is_some() => {
@@ -273,8 +279,12 @@ impl Window {
                     held.insert(entry.vgroup);
                     until = until.into_iter().chain([entry.not_before]).min();
                 }
-                State::Unsent if in_flight.requests >= REQUESTS_IN_FLIGHT && !entry.is_full => {
+                State::Unsent
+                    if in_flight.requests >= REQUESTS_IN_FLIGHT && !entry.is_full && now < held_until =>
+                {
                     held.insert(entry.vgroup);
+                    entry.held_until = Some(held_until);
+                    until = until.into_iter().chain([held_until]).min();
                 }
                 State::Unsent => {
                     let id = self.next_id;
@@ -528,6 +538,19 @@ mod tests {
         }
         assert!(window.is_empty());
         assert_eq!(window.take_result().unwrap(), 10);
+    }
+
+    #[test]
+    fn a_small_write_does_not_wait_for_a_slow_answer() {
+        let mut window = window(100);
+        for id in 1..=2 {
+            push(&mut window, 1, &[2]);
+            assert_eq!(sent(&mut window, NOW), [(id, 2, 1)]);
+        }
+        push(&mut window, 1, &[2]);
+        assert_matches!(window.next(forwarded(&window), NOW), Next::Wait(Some(HOLD_MAX)));
+        push(&mut window, 1, &[2]);
+        assert_eq!(sent(&mut window, HOLD_MAX), [(3, 2, 2)]);
     }
 
     #[test]
