@@ -1,4 +1,4 @@
-//! The life of one pack: attempts, then dead letters, then the commit.
+//! The life of one pack: attempts, then dead letters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,11 +18,16 @@ use crate::work::{PartitionId, Work as _};
 /// Dead letters in one call.
 const DEAD_LETTERS_MAX: usize = 32;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PackEnd {
-    Committed,
-    /// A stop interrupted it. At most its settled part is committed.
-    Abandoned,
+pub(super) struct PackEnd {
+    /// The offset to commit, unless it is the previous pack's.
+    pub(super) offset: Option<u64>,
+    pub(super) has_items: bool,
+    /// False if a stop has interrupted it. At most its settled part is committed.
+    pub(super) is_complete: bool,
+}
+
+impl PackEnd {
+    const ABANDONED: Self = Self { offset: None, has_items: false, is_complete: false };
 }
 
 /// What the attempts left.
@@ -54,7 +59,7 @@ pub(super) async fn run<H: Handler>(
             }
         };
         let Some(mut refused) = on_workers(&managed.workers, ask).await? else {
-            return Ok(PackEnd::Abandoned);
+            return Ok(PackEnd::ABANDONED);
         };
         is_past_refused.store(refused.split_off(&cut.offset).is_empty(), Ordering::Relaxed);
         for item in &cut.items {
@@ -63,35 +68,30 @@ pub(super) async fn run<H: Handler>(
         if !refused.is_empty() {
             let start = managed.options.start.get(&id).copied().max(cut.committed).unwrap_or(0);
             if !persist(&managed, &id, || report_hidden(&managed, &consumer, &id, &refused, start)).await {
-                return Ok(PackEnd::Abandoned);
+                return Ok(PackEnd::ABANDONED);
             }
             managed.handler.set_problem(Some(&id), None);
         }
     }
     if cut.items.is_empty() {
-        // A failure is not retried: the next pack commits a later offset.
-        if let Err(error) = commit_if_ahead(&consumer, &id, cut.offset).await {
-            tracing::debug!(group = managed.options.group, vgroup = id.vgroup, %error, "cannot commit");
-        }
-        return Ok(PackEnd::Committed);
+        return Ok(PackEnd { offset: Some(cut.offset), has_items: false, is_complete: true });
     }
     let committed = cut.committed;
     let outcome = on_workers(&managed.workers, deliver(Arc::clone(&managed), id.clone(), cut)).await?;
     for letters in outcome.given_up.chunks(DEAD_LETTERS_MAX) {
         if !persist(&managed, &id, || managed.handler.dead_letters(&id, letters)).await {
-            return Ok(PackEnd::Abandoned);
+            return Ok(PackEnd::ABANDONED);
         }
     }
     if let Some(loss) = managed.handler.take_loss(&id)
         && !persist(&managed, &id, || managed.handler.record_loss(&loss)).await
     {
-        return Ok(PackEnd::Abandoned);
+        return Ok(PackEnd::ABANDONED);
     }
-    // The packs inside one WAL record have the same offset.
-    let is_committed = committed == Some(outcome.offset)
-        || persist(&managed, &id, || commit(&consumer, &id, outcome.offset)).await;
     managed.handler.set_problem(Some(&id), outcome.problem);
-    Ok(if is_committed && outcome.is_complete { PackEnd::Committed } else { PackEnd::Abandoned })
+    // The packs inside one WAL record have the same offset.
+    let offset = Some(outcome.offset).filter(|offset| committed != Some(*offset));
+    Ok(PackEnd { offset, has_items: true, is_complete: outcome.is_complete })
 }
 
 /// Records the loss of the `hidden` rows, which the receiver has refused and whose records the topic no longer shows. Those
@@ -158,23 +158,6 @@ where
         }
     }
     true
-}
-
-async fn commit(consumer: &Consumer, id: &PartitionId, version: u64) -> Result<()> {
-    match consumer.commit_offset_sync(&id.topic, id.vgroup, offset(version)).await {
-        // Retention has passed these queued records. The offset stays behind until a later pack.
-        Err(error) if error.code() == Code::OffsetOutOfRange => Ok(()),
-        committed => committed,
-    }
-}
-
-/// Before its first message, a client's position may be behind the group's offset.
-async fn commit_if_ahead(consumer: &Consumer, id: &PartitionId, version: u64) -> Result<()> {
-    match consumer.committed(&id.topic, id.vgroup).await {
-        Ok(committed) if committed >= offset(version) => Ok(()),
-        Err(error) if error.code() != Code::NoCommitted => Err(error),
-        _ => commit(consumer, id, version).await,
-    }
 }
 
 pub(super) fn offset(version: u64) -> i64 {

@@ -1,4 +1,4 @@
-//! A managed consumer: reads topics in a consumer group, delivers each partition in packs, and commits after each pack.
+//! A managed consumer: reads topics in a consumer group, delivers each partition in packs, and commits them in the background.
 //!
 //! Delivery is at least once. The rules that keep it so:
 //! - An offset is committed only when every item before it is delivered or recorded as a dead letter.
@@ -7,6 +7,7 @@
 //! - A vgroup without a committed offset is read from its first retained version, never from the end.
 
 mod burst;
+mod commits;
 mod delivery;
 mod partition;
 mod session;

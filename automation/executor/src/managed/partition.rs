@@ -112,7 +112,7 @@ impl<I: Work> Partition<I> {
         Some(Cut { items, offset, committed })
     }
 
-    /// The running pack is settled and committed.
+    /// The running pack is settled.
     pub(super) const fn finish_pack(&mut self) {
         self.is_running = false;
     }

@@ -16,6 +16,7 @@ use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::burst::Burst;
+use super::commits::Commits;
 use super::delivery::{self, PackEnd};
 use super::partition::Partition;
 use super::{Handler, Managed};
@@ -30,12 +31,14 @@ struct Assigned<I> {
     burst: Option<Burst>,
     /// The epoch of its messages, once there has been one.
     epoch: Option<u64>,
-    /// Its last message, while it has unsettled items. The client knows by it whether the vgroup is still this member's.
+    /// Its last message, while it has uncommitted items. The client knows by it whether the vgroup is still this member's.
     message: Option<Message>,
-    /// Whether a hand-over to another member must wait for the running pack.
+    /// Whether a hand-over to another member must wait for the running pack, or for a commit.
     is_held: bool,
     is_paused: bool,
     pack: Option<AbortHandle>,
+    commits: Commits,
+    commit: Option<AbortHandle>,
     /// Whether its packs have passed all rows that the receiver had refused before it was assigned.
     is_past_refused: Arc<AtomicBool>,
 }
@@ -45,13 +48,15 @@ pub(super) struct Session<H: Handler> {
     consumer: Arc<Consumer>,
     partitions: BTreeMap<PartitionId, Assigned<H::Item>>,
     packs: JoinSet<Result<PackEnd>>,
+    commits: JoinSet<Result<()>>,
     /// The last error of a poll since the previous tick.
     poll_error: Option<Error>,
 }
 
 impl<H: Handler> Session<H> {
     pub(super) fn new(managed: Arc<Managed<H>>, consumer: Arc<Consumer>) -> Self {
-        Self { managed, consumer, partitions: BTreeMap::new(), packs: JoinSet::new(), poll_error: None }
+        let (partitions, packs, commits) = Default::default();
+        Self { managed, consumer, partitions, packs, commits, poll_error: None }
     }
 
     /// Returns the error that ended the membership, or `None` after a stop.
@@ -67,6 +72,7 @@ impl<H: Handler> Session<H> {
                 biased;
                 () = stop.requested() => break,
                 Some(joined) = self.packs.join_next_with_id() => self.pack_ended(joined)?,
+                Some(joined) = self.commits.join_next_with_id() => self.commit_ended(joined)?,
                 _ = ticks.tick() => self.tick(),
                 polled = consumer.poll(Duration::MAX) => match polled {
                     Ok(Some(message)) => self.receive(message),
@@ -77,11 +83,14 @@ impl<H: Handler> Session<H> {
             }
             self.start_packs();
         }
-        while let Some(joined) = self.packs.join_next_with_id().await {
-            self.pack_ended(joined)?;
+        loop {
+            tokio::select! {
+                Some(joined) = self.packs.join_next_with_id() => self.pack_ended(joined)?,
+                Some(joined) = self.commits.join_next_with_id() => self.commit_ended(joined)?,
+                else => return Ok(None),
+            }
             self.start_packs();
         }
-        Ok(None)
     }
 
     fn receive(&mut self, message: Message) {
@@ -128,8 +137,14 @@ impl<H: Handler> Session<H> {
 
     fn start_packs(&mut self) {
         let is_stopping = self.managed.stop.is_requested();
-        for (id, assigned) in self.partitions.iter_mut().filter(|(_, assigned)| !assigned.queue.is_running())
-        {
+        for (id, assigned) in &mut self.partitions {
+            if let Some(commit) = assigned.commits.start(is_stopping) {
+                assigned.commit =
+                    Some(self.commits.spawn(commit.run(Arc::clone(&self.consumer), id.clone())));
+            }
+            if assigned.queue.is_running() {
+                continue;
+            }
             let message = assigned.message.as_ref();
             let is_revoked = message.is_some_and(|message| self.consumer.is_revoked(message));
             if is_revoked && !message.is_some_and(|message| self.consumer.owns(message)) {
@@ -138,22 +153,26 @@ impl<H: Handler> Session<H> {
             let (is_ending, gap) = (is_stopping || is_revoked, self.managed.options.burst_gap);
             let is_in_burst = assigned.burst.is_some_and(|burst| !burst.has_ended(gap, Instant::now()));
             let waits = is_in_burst && !is_ending && assigned.queue.has_partial_pack();
-            if !waits && let Some(cut) = assigned.queue.cut(is_ending) {
+            if !waits
+                && assigned.commits.has_room()
+                && let Some(cut) = assigned.queue.cut(is_ending)
+            {
                 assigned.burst = assigned.burst.filter(|_| assigned.queue.has_items());
                 let (managed, consumer) = (Arc::clone(&self.managed), Arc::clone(&self.consumer));
                 let pack =
                     delivery::run(managed, consumer, id.clone(), cut, Arc::clone(&assigned.is_past_refused));
                 assigned.pack = Some(self.packs.spawn(pack));
             }
-            if let Some(message) = message.filter(|_| assigned.is_held != assigned.queue.is_running()) {
-                assigned.is_held = !assigned.is_held;
+            let is_busy = assigned.queue.is_running() || !assigned.commits.is_idle();
+            if let Some(message) = message.filter(|_| assigned.is_held != is_busy) {
+                assigned.is_held = is_busy;
                 self.consumer.hold(message, assigned.is_held);
             }
             if assigned.is_paused && assigned.queue.has_room() {
                 assigned.is_paused = false;
                 let _ = self.consumer.resume(&id.topic, id.vgroup);
             }
-            if assigned.queue.is_idle() {
+            if assigned.queue.is_idle() && !is_busy {
                 assigned.message = None;
             }
         }
@@ -168,12 +187,32 @@ impl<H: Handler> Session<H> {
         // The task is unknown if its partition was forgotten meanwhile.
         let is_own =
             |assigned: &&mut Assigned<H::Item>| assigned.pack.as_ref().is_some_and(|pack| pack.id() == task);
+        let Some(assigned) = self.partitions.values_mut().find(is_own) else { return Ok(()) };
+        if let Some(offset) = end.offset {
+            assigned.commits.add(offset, end.has_items);
+        }
         // An abandoned pack stays running, so that no later pack commits past it.
-        if let Some(assigned) = self.partitions.values_mut().find(is_own)
-            && end == PackEnd::Committed
-        {
+        if end.is_complete {
             assigned.pack = None;
             assigned.queue.finish_pack();
+        }
+        Ok(())
+    }
+
+    fn commit_ended(&mut self, joined: Result<(Id, Result<()>), JoinError>) -> Result<()> {
+        let (task, outcome) = match joined {
+            Ok(joined) => joined,
+            Err(error) if error.is_cancelled() => return Ok(()),
+            Err(error) => return Err(Error::internal(error)),
+        };
+        let is_own = |commit: &AbortHandle| commit.id() == task;
+        let own =
+            self.partitions.iter_mut().find(|(_, assigned)| assigned.commit.as_ref().is_some_and(is_own));
+        let Some((id, assigned)) = own else { return Ok(()) };
+        let was_failing = assigned.commits.is_failing();
+        assigned.commits.finish(outcome.is_ok());
+        if was_failing || assigned.commits.is_failing() {
+            self.managed.handler.set_problem(Some(id), outcome.err());
         }
         Ok(())
     }
@@ -212,6 +251,8 @@ impl<H: Handler> Session<H> {
             is_held: false,
             is_paused: false,
             pack: None,
+            commits: Commits::default(),
+            commit: None,
             is_past_refused: Arc::default(),
         })
     }
@@ -219,9 +260,7 @@ impl<H: Handler> Session<H> {
     /// Discards a partition's items. Call it only when the client has lost its position in that partition.
     fn forget(&mut self, id: &PartitionId) {
         let Some(assigned) = self.partitions.remove(id) else { return };
-        if let Some(pack) = assigned.pack {
-            pack.abort();
-        }
+        assigned.pack.iter().chain(&assigned.commit).for_each(AbortHandle::abort);
         if let Some(message) = &assigned.message {
             self.consumer.hold(message, false);
         }
