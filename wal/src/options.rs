@@ -17,7 +17,7 @@ pub struct Options {
     /// The most plain bytes in one piece of a compressed segment. A seek decodes one piece.
     pub piece_bytes: usize,
     /// An append that extends the file also writes zeros up to the next multiple of this, which later appends overwrite. A
-    /// power of two up to 64 KiB; 0 turns it off.
+    /// power of two up to 64 KiB; 0 turns it off. A small segment has a smaller step.
     pub filler_bytes: u64,
     /// Seed for the segment salts. Use a different value for each opening. Tests use a fixed one.
     pub salt_seed: u64,

@@ -24,6 +24,9 @@ use crate::{LastRecord, Rolling, Version};
 /// Pages are evicted in multiples of this, which no page cache folio crosses.
 const EVICT_BYTES: u64 = 2 << 20;
 
+/// Up to a quarter of a segment, or this many bytes, may be zeros.
+const FILLER_BYTES_MIN: u64 = 1 << 10;
+
 /// The zeros that follow the blocks of an append.
 static FILLER: [u8; FILLER_BYTES_MAX] = [0; FILLER_BYTES_MAX];
 
@@ -166,11 +169,13 @@ impl Tail {
     /// overwrite them, so their fsyncs need not store a new file size (decision 10). Returns no zeros if their space cannot
     /// be preallocated, so that they never make a batch fail.
     fn filler(&mut self, shared: &Shared, bytes: u64) -> &'static [u8] {
-        let step = shared.options.filler_bytes.min(FILLER_BYTES_MAX as u64);
         let end = self.end.offset.saturating_add(bytes);
         if end <= self.file_len {
             return &[];
         }
+        // A closed segment keeps its zeros, so a small one gets few.
+        let share = (1 << (end / 4).max(1).ilog2()).clamp(FILLER_BYTES_MIN, FILLER_BYTES_MAX as u64);
+        let step = shared.options.filler_bytes.min(share);
         let Some(to) = end.checked_next_multiple_of(step) else { return &[] };
         if let Err(error) = self.reserve(shared, to) {
             tracing::trace!(%error, "cannot preallocate space");

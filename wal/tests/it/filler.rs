@@ -78,6 +78,20 @@ fn synced_appends_change_the_file_size_once_per_step() {
 }
 
 #[test]
+fn the_zeros_grow_with_the_segment() {
+    let disk = SimDisk::new();
+    let (wal, _) = open_with(&disk, Options::default()).unwrap();
+    let mut lengths = std::collections::BTreeSet::new();
+    for version in 0..1_000 {
+        append_large(&wal, version, version + 1);
+        let (len, used) = (file_len(&disk), wal.size().bytes);
+        assert!(len - used <= STEP.max(used / 4), "{len} {used}");
+        lengths.insert(len);
+    }
+    assert!(lengths.len() < 50, "{lengths:?}");
+}
+
+#[test]
 fn batch_succeeds_without_space_for_filler() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
