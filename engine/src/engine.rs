@@ -28,6 +28,7 @@ use crate::load::NewestTimes;
 use crate::rejected::RejectedSource;
 use crate::request_memory::{RequestBudget, RequestMemory};
 use crate::running_backups::Backups;
+use crate::saved_rows::CopyRegistry;
 use crate::schemaless_state::SchemalessState;
 use crate::session::{Session, StatementContext};
 use crate::stored_text;
@@ -58,6 +59,7 @@ pub struct Engine {
     /// Held from the check of a table's guessed key until the rows are written, and while it gets a hidden key.
     pub(crate) key_checks: KeyedLock<(model::DatabaseId, model::TableUid)>,
     pub(crate) newest_times: NewestTimes,
+    pub(crate) copies: Arc<CopyRegistry>,
     /// For tasks that must outlive their request.
     pub(crate) this: Weak<Self>,
     pub(crate) hooks: Hooks,
@@ -103,6 +105,7 @@ impl Engine {
             running_queries: Arc::new(RunningQueries::new(clock.now_ns())),
             auth: Authenticator::new(Arc::clone(&mnode), Arc::clone(&clock), limits.session_idle_timeout),
             cache: mnode.catalog_cache(),
+            copies: CopyRegistry::new(Arc::clone(&mnode), Arc::clone(&cluster)),
             mnode,
             router,
             cluster,

@@ -16,7 +16,7 @@
 //! 6. `engine`: the shared state.
 //! 7. `hooks`, `execution`, `auth`, `session`, `load`, `connections`, `compactions`, `running_backups`, `stream_registry`,
 //!    `schemaless_state`, `request_memory`, `client_memory`, `rejected`, `stored_text`, `text_samples`, `keyed_lock`,
-//!    `saved_rows`, `config`: its parts.
+//!    `saved_rows`, `unsynced`, `config`: its parts.
 
 mod auth;
 mod backfill;
@@ -58,6 +58,7 @@ mod system_query;
 mod system_stable;
 mod text_samples;
 mod topic_status;
+mod unsynced;
 mod warm_up;
 mod write;
 
@@ -82,7 +83,7 @@ pub use rejected::{IngestProtocol, RejectedSource};
 pub use request_memory::RequestMemory;
 pub use select::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
 pub use session::{Session, StatementContext};
-pub use statement::{Admission, BlockDrops, DeletePreview};
+pub use statement::{Admission, DeletePreview, TransactionBlock};
 pub use statistics::{ConsumerLag, Statistics};
 pub use subscription::{
     GroupManager, GroupStatus, GroupVgroup, ResetOffset, ResetTarget, Subscriptions, TailStart,

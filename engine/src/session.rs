@@ -7,13 +7,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::{Clock as _, Code, Error, Origin, Result, SqlDialect, Version, Zone};
+use model::{Clock as _, Code, DatabaseInfo, Error, Origin, Result, SqlDialect, Version, VgroupId, Zone};
 use query::ast::ObjectName;
-use routing::{CatalogCache, SystemClock};
+use routing::{CatalogCache, SystemClock, VnodeClient};
 use tokio::sync::{Notify, watch};
+use vnode::Ack;
 
 use crate::connections::{ClientInfo, Connection, Registration};
-use crate::saved_rows::SavedRowsSlot;
+use crate::saved_rows::SavedRows;
+use crate::unsynced::Unsynced;
 
 /// A logged-in user. The session does not become idle while a request, stream or socket holds a clone.
 #[derive(Clone)]
@@ -25,7 +27,9 @@ pub struct Session {
     /// Set in the session of a stream, or of the holder of a claim on a table. All its writes and deletes carry it.
     pub(crate) fence: Option<vnode::Fence>,
     /// Set while a DELETE runs in a transaction block.
-    pub(crate) saved_rows: Option<SavedRowsSlot>,
+    pub(crate) saved_rows: Option<SavedRows>,
+    /// Set in a transaction block, whose rows wait for the disk only at COMMIT.
+    pub(crate) unsynced: Option<Unsynced>,
     /// Set if the server has generated the timestamps that the session inserts. Each vgroup's leader then moves them past
     /// the last generated timestamp of their table.
     pub generates_times: bool,
@@ -81,10 +85,31 @@ impl Session {
             origin: Origin::Client,
             fence: None,
             saved_rows: None,
+            unsynced: None,
             generates_times: false,
             bi_mode: false,
             keeps_wall_clocks: false,
             state: Arc::new(state),
+        }
+    }
+
+    /// This session outside its transaction block, for changes that must be durable at once.
+    pub(crate) fn without_block(&self) -> Self {
+        let mut session = self.clone();
+        (session.saved_rows, session.unsynced) = (None, None);
+        session
+    }
+
+    /// Call it before a change of rows is sent to `vgroup`. Returns when that change is to be answered.
+    pub(crate) async fn ack(
+        &self,
+        database: &DatabaseInfo,
+        vgroup: VgroupId,
+        vnode: &dyn VnodeClient,
+    ) -> Result<Ack> {
+        match &self.unsynced {
+            Some(unsynced) => unsynced.admit(&self.state.cache.metadata(), database, vgroup, vnode).await,
+            None => Ok(Ack::Durable),
         }
     }
 

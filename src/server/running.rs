@@ -133,6 +133,10 @@ impl Server {
         };
         let services = Services::new(node.components(grpc), limits, settings)?;
         credentials.admit_executors(&services.engine);
+        // A node of a cluster must first serve its peers.
+        if node.cluster().is_none() {
+            services.engine.finish_abandoned_blocks().await;
+        }
         let peers = node.cluster().map(ClusterNode::peer_service);
         let kafka_address =
             listeners.kafka.as_ref().map(|listener| listener.registered_address(&services.engine));
@@ -148,6 +152,7 @@ impl Server {
         let cleanup = tokio::spawn(async move {
             tokio::join!(
                 cleaner.engine.warm_up(),
+                cleaner.engine.keep_finishing_blocks(),
                 cleaner.clean_up(),
                 cleaner.rejected.keep_writing(),
                 allocator::keep_releasing(),

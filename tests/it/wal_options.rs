@@ -47,7 +47,7 @@ async fn altered_options_count_at_once_and_after_a_restart() {
     assert!(before > 4, "{before} segments of 1 KiB");
     // As it was: 0x038A.
     let again =
-        connection.sql(&format!("ALTER DATABASE d {all}")).await.map(drop).expect_err("no difference");
+        connection.sql("ALTER DATABASE d WAL_SEGMENT_SIZE 1").await.map(drop).expect_err("no difference");
     assert_eq!(again.code(), Code::OptionsNotChanged, "{again}");
 
     server.kill();

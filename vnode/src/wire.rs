@@ -15,7 +15,7 @@ use proto::frame;
 use proto::write::{TableName, TableRun, WriteBlock};
 use serde::{Deserialize, Serialize};
 
-use crate::propose::{NewChildren, WriteRequest};
+use crate::propose::{Ack, NewChildren, WriteRequest};
 use crate::record::SnapshotCursor;
 use crate::record::{Fence, WriteId};
 use crate::subscribe::{
@@ -82,7 +82,8 @@ impl WriteRequest {
         Ok(out.into())
     }
 
-    /// Decodes the result of [`encode`](Self::encode). The vnode validates the rows when they are written.
+    /// Decodes the result of [`encode`](Self::encode), with [`Ack::Durable`]. The vnode validates the rows when they are
+    /// written.
     ///
     /// # Errors
     /// The message is malformed.
@@ -104,7 +105,10 @@ impl WriteRequest {
         }
         check_end(&bytes, position)?;
         let WriteHeader { id, replicated, mark, as_of_ns, new_children, fence, generated, .. } = header;
-        Ok((id, Self { blocks, replicated, mark, as_of_ns, new_children, fence, generated }))
+        Ok((
+            id,
+            Self { blocks, replicated, mark, as_of_ns, new_children, fence, generated, ack: Ack::Durable },
+        ))
     }
 }
 

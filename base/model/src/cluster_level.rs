@@ -22,6 +22,12 @@ pub enum Feature {
 
     /// Stored text or a plan has one of the [`NEWER_NAMES`](crate::NEWER_NAMES).
     NewerNames,
+
+    /// A change is answered before its fsync, and its sender asks for the fsync later.
+    DeferredSync,
+
+    /// The mnode lists the copies that transaction blocks have saved.
+    SavedCopies,
 }
 
 impl Feature {
@@ -30,6 +36,8 @@ impl Feature {
         match self {
             Self::NewerFields => (13, "storing a new kind of metadata"),
             Self::NewerNames => (13, "a new function or rule node"),
+            Self::DeferredSync => (13, "an answer before the fsync"),
+            Self::SavedCopies => (13, "finishing a rollback after a crash"),
         }
     }
 }

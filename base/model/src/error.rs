@@ -444,6 +444,8 @@ codes! {
     ContinuousQueryExists = 0x7190, Exists, false, "continuous query already exists",
         "its statement differs from this one: run DROP CONTINUOUS QUERY first, or choose another name";
     ContinuousQueryLimit = 0x7191, Limit, false, "no room for the continuous query", "drop those that are no longer used";
+    BlockRolledBack = 0x71A0, State, false, "another node has rolled the transaction back, because this node was out of contact",
+        "run ROLLBACK, and repeat the transaction";
     // ours
     Io = 0x6F00, Unavailable, true, "input/output error", "check the file, its permissions and the disk";
     Damaged = 0x6F01, Damaged, false, "stored data is damaged", "run tidemark wal verify to locate the damage";

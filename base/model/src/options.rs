@@ -316,7 +316,7 @@ impl DatabaseOptions {
 /// The log's options, see the queue chapter of the manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalOptions {
-    /// WAL_LEVEL: 1 write without fsync, 2 write and fsync.
+    /// WAL_LEVEL: 1 fsyncs in the background, 2 as WAL_FSYNC_PERIOD says.
     pub level: u8,
     /// WAL_FSYNC_PERIOD in ms, level 2 only; 0 acknowledges after fsync.
     pub fsync_period_ms: u32,
@@ -565,8 +565,8 @@ fn minutes_to_ticks(minutes: u64, precision: Precision) -> i64 {
 impl Default for WalOptions {
     fn default() -> Self {
         Self {
-            level: 1,
-            fsync_period_ms: 3_000,
+            level: 2,
+            fsync_period_ms: 0,
             retention_period_s: 3_600,
             retention_size_kib: 0,
             roll_period_s: 0,
@@ -603,6 +603,20 @@ impl WalOptions {
     #[must_use]
     pub const fn acknowledges_after_sync(&self) -> bool {
         self.level >= 2 && self.fsync_period_ms == 0
+    }
+
+    /// Replaces the defaults of TDengine and of releases before 0.6.0, which cannot be told from a choice. If that changes
+    /// the durability, returns the option of ALTER DATABASE that changes it back.
+    ///
+    /// The mnode applies this when it raises the level to 13, so it must never change.
+    pub const fn replace_old_defaults(&mut self) -> Option<&'static str> {
+        let way_back = match (self.level, self.fsync_period_ms) {
+            (1, _) => "WAL_LEVEL 1",
+            (_, 3_000) => "WAL_FSYNC_PERIOD 3000",
+            _ => return None,
+        };
+        (self.level, self.fsync_period_ms) = (2, 0);
+        Some(way_back)
     }
 }
 

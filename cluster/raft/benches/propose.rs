@@ -26,7 +26,14 @@ impl StateMachine for Counted {
 }
 
 fn data(body: &Bytes) -> Proposal {
-    Proposal { kind: Kind::Data, flags: 0, time_ns: 0, body: body.clone(), schemas: Vec::new() }
+    Proposal {
+        kind: Kind::Data,
+        flags: 0,
+        time_ns: 0,
+        body: body.clone(),
+        schemas: Vec::new(),
+        writers: Some(1),
+    }
 }
 
 async fn one_by_one(group: &Group<Counted>, body: &Bytes, count: u64) -> Result<()> {
@@ -59,7 +66,8 @@ fn propose(criterion: &mut Criterion) {
         let body = Bytes::from(vec![7; body_bytes]);
         let dir = tempfile::tempdir().expect("temporary directory");
         let (clock, state) = (Arc::new(ManualClock::at(1)), Arc::new(RwLock::new(Counted::default())));
-        let options = GroupOptions::new(1, dir.path());
+        let options =
+            GroupOptions { fsync: Fsync::Every { period_ms: 500 }, ..GroupOptions::new(1, dir.path()) };
         let opened = runtime.block_on(Group::open(options, Arc::new(StdDisk), clock, state, None));
         let (group, _) = opened.expect("group");
         bench.bench_function("one by one", |b| {
@@ -100,8 +108,7 @@ fn synced(criterion: &mut Criterion) {
     let body = Bytes::from(vec![7; 100]);
     let dir = tempfile::tempdir().expect("temporary directory");
     let (clock, state) = (Arc::new(ManualClock::at(1)), Arc::new(RwLock::new(Counted::default())));
-    let mut options = GroupOptions::new(1, dir.path());
-    options.fsync = Fsync::BeforeAck;
+    let options = GroupOptions::new(1, dir.path());
     let opened = runtime.block_on(Group::open(options, Arc::new(StdDisk), clock, state, None));
     let group = Arc::new(opened.expect("group").0);
     let mut ratios = Vec::new();

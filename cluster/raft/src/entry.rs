@@ -52,22 +52,18 @@ impl Proposed {
         self.held.lock().reservation = None;
     }
 
-    /// The record is applied.
-    pub(crate) fn applied(&self) {
-        self.held.lock().permit = None;
+    /// The record is applied. Returns who waits for it, unless the proposal was abandoned.
+    pub(crate) fn applied(&self) -> Option<oneshot::Sender<Result<Version>>> {
+        let mut held = self.held.lock();
+        held.permit = None;
+        held.waiting.take()
     }
 
     /// This node will not report the record as applied.
     pub(crate) fn abandon(&self, error: Error) {
-        self.answer(Err(error));
         self.written();
-        self.applied();
-    }
-
-    /// Tells whoever waits. Only the first answer counts.
-    pub(crate) fn answer(&self, answer: Result<Version>) {
-        if let Some(waiting) = self.held.lock().waiting.take() {
-            let _ = waiting.send(answer); // nobody waits any more: fine
+        if let Some(waiting) = self.applied() {
+            let _ = waiting.send(Err(error)); // nobody waits any more: fine
         }
     }
 }

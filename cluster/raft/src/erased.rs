@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Clock, DnodeId, Result};
@@ -139,7 +140,7 @@ impl ErasedGroup {
         let shared = &self.replica.shared;
         let done = shared.blocking(move |shared| work(shared).map_err(of_wal)).await;
         // Rolling syncs the log. That may make waiting proposals durable, or fail and poison the log.
-        shared.syncer.serve(&shared.wal);
+        shared.syncer.serve(&shared.wal, Duration::ZERO);
         shared.note_poison();
         done
     }

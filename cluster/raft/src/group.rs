@@ -132,6 +132,27 @@ impl<S: StateMachine> Group<S> {
         Ok(Pending { answer, shared: Arc::clone(&self.shared) })
     }
 
+    /// Resolves once everything that is applied now is durable, whatever [`Fsync`](crate::Fsync) says. It shares its fsync
+    /// with the proposals, and counts as this many [writers](Proposal::writers).
+    #[must_use]
+    pub fn durable(&self, writers: u32) -> Pending {
+        self.applied_so_far(Some(writers))
+    }
+
+    /// Resolves once everything that is applied now is as durable as an answer promises. For an answer that rests on the
+    /// records of others.
+    #[must_use]
+    pub fn acknowledged(&self) -> Pending {
+        self.applied_so_far(self.shared.syncer.syncs_before_ack().then_some(0))
+    }
+
+    fn applied_so_far(&self, writers: Option<u32>) -> Pending {
+        let (sender, answer) = oneshot::channel();
+        let applied = self.shared.progress.lock().next().prev().unwrap_or_default();
+        self.shared.answer(applied, writers, sender);
+        Pending { answer, shared: Arc::clone(&self.shared) }
+    }
+
     /// Recovers from a storage error as the next proposal would. Padding that had to wait is applied when this returns.
     ///
     /// # Errors

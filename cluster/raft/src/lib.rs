@@ -16,8 +16,8 @@
 //!    proposals of a group of one, which bypass it.
 //! 4. `peer`, `log_store`, `recovery`, `machine`, `log_reader`: openraft's traits, and the replay of the log.
 //! 5. `restore`, `snapshot`, `coverage`, `floor`, `state_files`: the files of a replica directory.
-//! 6. `shared`, `durable_end`, `syncer`, `options`: the state that outlives a core, the last acknowledged record, batched
-//!    fsyncs, and the settings.
+//! 6. `shared`, `durable_end`, `syncer`, `gathering`, `options`: the state that outlives a core, the last acknowledged
+//!    record, batched fsyncs, and the settings.
 //! 7. `network`, `liveness`, `clocks`, `wire`, `stall`: node heartbeats, the timeouts and clock offsets that follow from
 //!    them, the messages, and the health of disks.
 //! 8. `type_config`, `runtime`, `entry`, `reservation`, `format`: openraft's configuration, log entries, and the bytes
@@ -37,6 +37,7 @@ mod erased;
 mod error;
 mod floor;
 mod format;
+mod gathering;
 mod group;
 mod inbound;
 mod leadership;

@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use model::{Error, Result, is_far_ahead};
@@ -174,7 +175,7 @@ impl LogStore {
         }
         let store = move |shared: &Shared| {
             shared.wal.sync().map_err(of_wal)?;
-            shared.syncer.serve(&shared.wal);
+            shared.syncer.serve(&shared.wal, Duration::ZERO);
             state_files::write_vote(&*shared.disk, &shared.dir, &vote)?;
             *shared.vote.lock() = Some(vote);
             Ok(())

@@ -136,8 +136,9 @@ pub(crate) fn apply(shared: &Shared, state: &RwLock<dyn StateMachine>, entries: 
 fn answer(shared: &Shared, entries: &[Entry]) {
     for entry in entries {
         if let Content::Proposed(proposed) = &entry.content {
-            proposed.applied();
-            shared.syncer.applied(&shared.wal, entry.version(), Arc::clone(proposed), || shared.failure());
+            let Some(answer) = proposed.applied() else { continue };
+            let writers = proposed.proposal.writers.filter(|_| shared.syncer.syncs_before_ack());
+            shared.answer(entry.version(), writers, answer);
         } else if entry.is_of_raft() {
             shared.changed.notify_one();
         }

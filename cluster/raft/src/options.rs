@@ -1,6 +1,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::DnodeId;
@@ -71,7 +72,7 @@ impl GroupOptions {
             replication: Replication::default(),
             dir: dir.into(),
             wal: wal::Options::default(),
-            fsync: Fsync::Never,
+            fsync: Fsync::BeforeAck,
             sync_before_apply: false,
             in_flight_bytes_max: 16 << 20,
             room: None,
@@ -92,10 +93,8 @@ pub(crate) fn rolling_of(options: &model::WalOptions) -> wal::Rolling {
 /// When the log is fsynced, and so what an acknowledged proposal survives. Votes and checkpoints are always fsynced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fsync {
-    /// WAL_LEVEL 1: answers after the write. Survives the end of the process, not that of the machine.
-    Never,
-    /// WAL_LEVEL 2 with a period: answers after the write; the machine's end costs at most what was written within
-    /// the period and the duration of one fsync.
+    /// WAL_LEVEL 1, and WAL_LEVEL 2 with a period: answers after the write. A power loss costs at most what was written
+    /// within the period and the duration of one fsync.
     Every {
         /// Milliseconds between the first write that is not on disk and the fsync.
         period_ms: u32,
@@ -104,12 +103,26 @@ pub enum Fsync {
     BeforeAck,
 }
 
+impl Fsync {
+    /// Half a second, so that the fsync too ends within a second of the write.
+    const BACKGROUND_PERIOD_MS: u32 = 500;
+
+    /// How long a record that nobody waits for stays in the page cache only.
+    pub(crate) fn background_period(self) -> Duration {
+        let period_ms = match self {
+            Self::Every { period_ms } => period_ms,
+            Self::BeforeAck => Self::BACKGROUND_PERIOD_MS,
+        };
+        Duration::from_millis(period_ms.into())
+    }
+}
+
 impl From<&model::WalOptions> for Fsync {
     fn from(options: &model::WalOptions) -> Self {
         match options {
             o if o.acknowledges_after_sync() => Self::BeforeAck,
             o if o.level >= 2 => Self::Every { period_ms: o.fsync_period_ms },
-            _ => Self::Never,
+            _ => Self::Every { period_ms: Self::BACKGROUND_PERIOD_MS },
         }
     }
 }

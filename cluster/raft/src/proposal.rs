@@ -14,6 +14,9 @@ pub struct Proposal {
     pub body: Bytes,
     /// The schema blocks that a reader needs for this body.
     pub schemas: Vec<wal::SchemaBlock>,
+    /// How many writers wait for the answer. The next fsync briefly waits for their next writes. A commit of an offset counts
+    /// as 0. With `None`, a group of one answers without an fsync, which follows in the background.
+    pub writers: Option<u32>,
 }
 
 impl Proposal {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::{Mutex, RwLock};
@@ -341,7 +342,7 @@ impl Replica {
             recovery::replay(shared, &replayed)
         };
         self.shared.blocking(heal_and_replay).await?;
-        self.shared.syncer.serve(&self.shared.wal);
+        self.shared.syncer.serve(&self.shared.wal, Duration::ZERO);
         Core::start(&self.shared, &self.state, &self.options, purpose).await
     }
 }

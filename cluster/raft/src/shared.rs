@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use model::{Clock, Code, Error, Result};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
 use wal::{Disk, Retention, Rolling, Version, Wal, Watermark};
 
 use crate::durable_end::{DURABLE_END_FILE, DurableEnd};
@@ -17,7 +18,7 @@ use crate::error::{of_join, of_wal};
 use crate::liveness::Liveness;
 use crate::options::{GroupOptions, MakeRoom};
 use crate::reservation::Reservation;
-use crate::syncer::Syncer;
+use crate::syncer::{Syncer, Waiter};
 use crate::types::{LogId, MembershipExt, StoredMembership, Vote};
 
 /// A follower that lags by more records than this no longer holds back retention.
@@ -179,24 +180,46 @@ impl Shared {
         }
     }
 
+    /// Answers with `version`, which is applied. With `writers`, it first waits until that record is durable.
+    pub(crate) fn answer(
+        &self,
+        version: Version,
+        writers: Option<u32>,
+        answer: oneshot::Sender<Result<Version>>,
+    ) {
+        let waiter = Waiter { version, writers: writers.unwrap_or(0), answer };
+        match writers {
+            Some(_) => self.syncer.enlist(&self.wal, waiter, || self.failure()),
+            None => waiter.succeed(),
+        }
+    }
+
     /// Fsyncs what is written and answers those who waited for it.
     pub(crate) async fn sync(self: &Arc<Self>) -> Result<Version> {
+        self.sync_after(|_| {}).await
+    }
+
+    /// `prepare` runs on the thread that fsyncs.
+    async fn sync_after(self: &Arc<Self>, prepare: fn(&Syncer)) -> Result<Version> {
         if let Some(wait) = self.disk.simulated_wait(true) {
             wait.await;
         }
         let blocking = Arc::clone(self);
-        let synced = tokio::task::spawn_blocking(move || {
-            blocking.wal.sync().inspect(|_| blocking.update_durable_end())
-        })
-        .await;
-        let synced = synced.map_err(of_join).and_then(|synced| synced.map_err(of_wal));
+        let sync = move || {
+            prepare(&blocking.syncer);
+            let started = Instant::now();
+            let synced = blocking.wal.sync().inspect(|_| blocking.update_durable_end());
+            (synced.map_err(of_wal), started.elapsed())
+        };
+        let joined = tokio::task::spawn_blocking(sync).await;
+        let (synced, duration) = joined.unwrap_or_else(|error| (Err(of_join(error)), Duration::ZERO));
         match &synced {
             Err(e) if self.wal.is_poisoned() => {
                 self.fail(e.clone());
                 self.syncer.refuse(e);
             }
             // An error that has been mended meanwhile made everything durable too.
-            Ok(_) | Err(_) => self.syncer.serve(&self.wal),
+            Ok(_) | Err(_) => self.syncer.serve(&self.wal, duration),
         }
         if let Err(e) = &synced
             && self.syncer.has_pending_flush()
@@ -246,7 +269,7 @@ impl Shared {
     async fn sync_log(self: &Arc<Self>) {
         while self.syncer.wait_until_due().await {
             // A failure is noted here and mended by the next proposal; the next write makes an fsync due again.
-            let _ = self.sync().await;
+            let _ = self.sync_after(Syncer::gather).await;
         }
     }
 

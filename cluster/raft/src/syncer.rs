@@ -2,28 +2,31 @@
 //! meanwhile is served by the next fsync, all of it by one.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::Error;
+use model::{Code, Error, Result};
 use openraft::storage::IOFlushed;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use parking_lot::{Condvar, Mutex};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
 use wal::{Version, Wal};
 
-use crate::entry::Proposed;
+use crate::gathering::Gathering;
 use crate::options::Fsync;
 use crate::type_config::TypeConfig;
 
 /// How much may lie in the page cache only, whatever [`Fsync`] says. A segment is fsynced when it is closed, while
 /// appends wait; this leaves little for that fsync to do.
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
+/// An fsync of this much waits for no more writers, because its duration depends mostly on its size.
+const GATHERED_BYTES_MAX: u64 = 512 << 10;
 
 pub(crate) struct Syncer {
     when: Mutex<Fsync>,
-    /// Applied, not yet durable; in order of versions.
-    waiting: Mutex<VecDeque<(Version, Arc<Proposed>)>>,
+    waiting: Mutex<Waiting>,
+    /// Notified when the next fsync need not wait for more writers.
+    gathered: Condvar,
     /// Whether the group has other members. Raft then waits for every fsync, whatever `when` says.
     replicated: AtomicBool,
     /// Appends that Raft waits for, by their last version.
@@ -36,11 +39,36 @@ pub(crate) struct Syncer {
     unsynced_bytes: AtomicU64,
 }
 
+#[derive(Default)]
+struct Waiting {
+    waiters: Vec<Waiter>,
+    gathering: Gathering,
+}
+
+/// Waits until the record at `version` is durable.
+pub(crate) struct Waiter {
+    pub(crate) version: Version,
+    /// See [`Proposal::writers`](crate::Proposal::writers).
+    pub(crate) writers: u32,
+    pub(crate) answer: oneshot::Sender<Result<Version>>,
+}
+
+impl Waiter {
+    pub(crate) fn succeed(self) {
+        let _ = self.answer.send(Ok(self.version)); // The caller may have left.
+    }
+
+    fn fail(self, error: Error) {
+        let _ = self.answer.send(Err(error));
+    }
+}
+
 impl Syncer {
     pub(crate) fn new(when: Fsync) -> Self {
         Self {
             when: Mutex::new(when),
             waiting: Mutex::default(),
+            gathered: Condvar::new(),
             replicated: AtomicBool::new(false),
             flushes: Mutex::default(),
             work: Notify::new(),
@@ -52,12 +80,12 @@ impl Syncer {
 
     pub(crate) fn set_when(&self, when: Fsync) {
         *self.when.lock() = when;
-        self.work.notify_one();
         self.hurry.notify_one();
     }
 
-    fn when(&self) -> Fsync {
-        if self.is_replicated() { Fsync::BeforeAck } else { *self.when.lock() }
+    /// Whether an acknowledgement needs an fsync first.
+    pub(crate) fn syncs_before_ack(&self) -> bool {
+        *self.when.lock() == Fsync::BeforeAck
     }
 
     pub(crate) fn is_replicated(&self) -> bool {
@@ -79,58 +107,40 @@ impl Syncer {
         }
     }
 
-    /// Records of `bytes` have been written. Called before they are applied, so that the disk works meanwhile.
+    /// Records of `bytes` have been written.
     pub(crate) fn written(&self, bytes: u64) {
-        let unsynced_bytes = self.unsynced_bytes.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-        if self.when() != Fsync::Never || unsynced_bytes >= UNSYNCED_BYTES_MAX {
+        let before = self.unsynced_bytes.fetch_add(bytes, Ordering::AcqRel);
+        if before == 0 || self.is_replicated() {
             self.work.notify_one();
         }
-        if unsynced_bytes >= UNSYNCED_BYTES_MAX {
+        if before.saturating_add(bytes) >= UNSYNCED_BYTES_MAX {
             self.hurry.notify_one();
         }
     }
 
-    /// Waits for a period to end, or for something that does not wait for it.
-    async fn wait_out(&self, period_ms: u32) {
-        let when = Fsync::Every { period_ms };
-        let waits = || {
-            let little = self.unsynced_bytes.load(Ordering::Relaxed) < UNSYNCED_BYTES_MAX;
-            little && self.when() == when && !self.stopped.load(Ordering::Acquire)
-        };
-        let reason = async {
-            while waits() {
-                self.hurry.notified().await;
-            }
-        };
-        let _ = tokio::time::timeout(Duration::from_millis(period_ms.into()), reason).await; // its end is a reason too
-    }
-
-    /// Answers a proposal that is applied at `version`, at once or when it is as durable as an answer promises.
-    /// `failure` returns why the group is read-only.
-    pub(crate) fn applied(
-        &self,
-        wal: &Wal,
-        version: Version,
-        proposed: Arc<Proposed>,
-        failure: impl FnOnce() -> Option<Error>,
-    ) {
+    /// Answers `waiter` once its applied record is durable. `failure` returns why the group is read-only.
+    pub(crate) fn enlist(&self, wal: &Wal, waiter: Waiter, failure: impl FnOnce() -> Option<Error>) {
         // A replicated record is durable on a quorum by the time it is applied.
-        if !self.is_replicated() && self.when() == Fsync::BeforeAck {
-            let mut waiting = self.waiting.lock();
-            // Under the lock: whoever publishes durability serves this queue afterwards.
-            if wal.durable_next() <= version {
-                if wal.is_poisoned() {
-                    let unknown = || Error::with(model::Code::Io, "log is read-only after a failed fsync");
-                    proposed.answer(Err(failure().unwrap_or_else(unknown)));
-                    return;
-                }
-                waiting.push_back((version, proposed));
-                drop(waiting);
-                self.work.notify_one();
-                return;
-            }
+        if self.is_replicated() {
+            return waiter.succeed();
         }
-        proposed.answer(Ok(version));
+        let mut waiting = self.waiting.lock();
+        waiting.gathering.arrived(waiter.writers);
+        if self.gathering_left(&waiting).is_none() {
+            self.gathered.notify_one();
+        }
+        // Under the lock: whoever publishes durability serves the waiters afterwards.
+        if waiter.version < wal.durable_next() {
+            return waiter.succeed();
+        }
+        if wal.is_poisoned() {
+            let unknown = || Error::with(Code::Io, "log is read-only after a failed fsync");
+            return waiter.fail(failure().unwrap_or_else(unknown));
+        }
+        waiting.waiters.push(waiter);
+        drop(waiting);
+        self.work.notify_one();
+        self.hurry.notify_one();
     }
 
     /// Whether Raft waits for an fsync.
@@ -138,13 +148,15 @@ impl Syncer {
         !self.flushes.lock().is_empty()
     }
 
-    /// Answers those whose records have become durable.
-    pub(crate) fn serve(&self, wal: &Wal) {
+    /// Answers those whose records have become durable, by an fsync that took `duration`.
+    pub(crate) fn serve(&self, wal: &Wal, duration: Duration) {
         let mut waiting = self.waiting.lock();
-        let durable_next = wal.durable_next();
-        while let Some((version, proposed)) = waiting.pop_front_if(|(version, _)| *version < durable_next) {
-            proposed.answer(Ok(version));
+        let (durable_next, mut writers) = (wal.durable_next(), 0_u32);
+        for waiter in waiting.waiters.extract_if(.., |waiter| waiter.version < durable_next) {
+            writers = writers.saturating_add(waiter.writers);
+            waiter.succeed();
         }
+        waiting.gathering.answered(writers, duration, Instant::now());
         drop(waiting);
         let mut flushes = self.flushes.lock();
         let durable_next = wal.durable_next();
@@ -155,25 +167,58 @@ impl Syncer {
 
     /// Tells all who wait that their records may be lost.
     pub(crate) fn refuse(&self, error: &Error) {
-        for (_, proposed) in self.waiting.lock().drain(..) {
-            proposed.answer(Err(error.clone()));
-        }
+        self.waiting.lock().waiters.drain(..).for_each(|waiter| waiter.fail(error.clone()));
         for (_, callback) in self.flushes.lock().drain(..) {
             callback.io_completed(Err(std::io::Error::other(error.clone())));
         }
     }
 
-    /// Waits until an fsync is due, as [`Fsync`] says. Returns false after [`Syncer::stop`].
+    /// Waits until an fsync is due. Returns false after [`Syncer::stop`].
     pub(crate) async fn wait_until_due(&self) -> bool {
-        self.work.notified().await;
-        if let Fsync::Every { period_ms } = self.when() {
-            self.wait_out(period_ms).await;
+        loop {
+            self.work.notified().await;
+            if self.is_urgent() {
+                break;
+            }
+            if self.unsynced_bytes.load(Ordering::Acquire) > 0 {
+                self.wait_out_period().await;
+                break;
+            }
         }
-        if self.stopped.load(Ordering::Acquire) {
-            return false;
-        }
-        self.unsynced_bytes.store(0, Ordering::Relaxed);
-        true
+        !self.stopped.load(Ordering::Acquire)
+    }
+
+    fn is_urgent(&self) -> bool {
+        self.is_replicated()
+            || self.stopped.load(Ordering::Acquire)
+            || self.unsynced_bytes.load(Ordering::Acquire) >= UNSYNCED_BYTES_MAX
+            || !self.waiting.lock().waiters.is_empty()
+    }
+
+    /// Ends early if an fsync becomes urgent, or the period is altered.
+    async fn wait_out_period(&self) {
+        let when = *self.when.lock();
+        let reason = async {
+            while !self.is_urgent() && *self.when.lock() == when {
+                self.hurry.notified().await;
+            }
+        };
+        let _ = tokio::time::timeout(when.background_period(), reason).await; // its end is a reason too
+    }
+
+    /// Call it right before the fsync that is due. Blocks while [`Gathering`] expects more writers, because tokio's timer is
+    /// too coarse for that.
+    pub(crate) fn gather(&self) {
+        let mut waiting = self.waiting.lock();
+        while let Some(left) = self.gathering_left(&waiting)
+            && !self.gathered.wait_for(&mut waiting, left).timed_out()
+        {}
+        self.unsynced_bytes.store(0, Ordering::Release);
+    }
+
+    fn gathering_left(&self, waiting: &Waiting) -> Option<Duration> {
+        let is_small = self.unsynced_bytes.load(Ordering::Acquire) < GATHERED_BYTES_MAX;
+        waiting.gathering.remaining(Instant::now()).filter(|_| is_small)
     }
 
     /// Ends the task that fsyncs.

@@ -99,6 +99,8 @@ pub fn divide_write(
         new_children: new_children.clone(),
         fence,
         generated: Vec::new(),
+        // Its sender would ask only the parent for the fsync.
+        ack: vnode::Ack::Durable,
     };
     let mut parts: BTreeMap<VgroupId, WriteRequest> = BTreeMap::new();
     for (index, block) in request.blocks.iter().enumerate() {

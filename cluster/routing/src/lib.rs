@@ -8,7 +8,8 @@
 //! Each module imports only those listed after it:
 //!
 //! 1. `components`: everything that a node gives to an engine.
-//! 2. [`layout`], `router`, `admission`, `session_lease`: divide requests among vgroups, follow splits, and refuse stale answers.
+//! 2. [`layout`], `router`, `admission`, `session_lease`, `pending_sync`: divide requests among vgroups, follow splits,
+//!    refuse stale answers, and wait for fsyncs.
 //! 3. [`relay`]: passes MQTT messages between nodes.
 //! 4. `leaders`, `vnode_client`, `mnode_client`, `snapshots`, `cluster_view`: the traits and their messages.
 //! 5. `catalog_cache`, `load`, `tier`, `clock`: this node's metadata, resource use and time.
@@ -22,6 +23,7 @@ pub mod layout;
 mod leaders;
 mod load;
 mod mnode_client;
+mod pending_sync;
 pub mod relay;
 mod router;
 mod session_lease;
@@ -37,6 +39,7 @@ pub use components::Components;
 pub use leaders::{LeaderHandler, LeaderService, Leaders, NextAttempt};
 pub use load::{DiskSpace, DnodeLoad, MemoryMeter, MemoryUse, ReplicaLoad};
 pub use mnode_client::{AssignmentStream, MetadataChange, MnodeClient, WatchMode};
+pub use pending_sync::{PendingSync, earliest_ack, start_sync};
 pub use router::VnodeRouter;
 pub use snapshots::{
     DATA_FORMAT, FileRange, Snapshot, SnapshotCatalog, SnapshotContents, Snapshots, keep_minutes,

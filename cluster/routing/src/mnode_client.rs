@@ -286,6 +286,8 @@ pub enum MetadataChange {
     TableGrant(stored_types::Protobuf<mnode::TableGrantChange>),
     /// Creates or drops a continuous query.
     Continuous(stored_types::Protobuf<mnode::ContinuousChange>),
+    /// Changes the list of the copies that a transaction block has saved.
+    SavedCopies(stored_types::Protobuf<mnode::CopiesChange>),
 }
 
 impl MetadataChange {
@@ -302,6 +304,12 @@ impl MetadataChange {
     #[must_use]
     pub const fn continuous(change: mnode::ContinuousChange) -> Self {
         Self::Continuous(stored_types::Protobuf(change))
+    }
+
+    /// A change of the copies of one block.
+    #[must_use]
+    pub const fn saved_copies(change: mnode::CopiesChange) -> Self {
+        Self::SavedCopies(stored_types::Protobuf(change))
     }
 
     /// The form in which another node gets all of the change.

@@ -19,7 +19,7 @@ use vnode::subscribe::{
 };
 use vnode::{
     CommitRequest, DeleteOutcome, DeleteRequest, Digest, Fence, GroupOffsets, KeepVersion, RowCommit,
-    RowOffset, TableDdl, VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
+    RowOffset, SyncRequest, TableDdl, VnodeCounts, VnodePositions, WriteOutcome, WriteRequest,
 };
 
 /// A client of the vnode that serves one vgroup. A method that takes a batch returns one item for each, in order.
@@ -29,6 +29,9 @@ use vnode::{
 pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// Queues a write, waiting under backpressure. When this returns, no later write can overtake it.
     fn begin_write(&self, request: Arc<WriteRequest>) -> BoxFuture<'_, Result<PendingWrite>>;
+
+    /// Makes all answered changes durable. False if some of those that `request` names may have been lost in a crash.
+    fn sync(&self, request: SyncRequest) -> BoxFuture<'_, Result<bool>>;
 
     /// Creates, alters or drops child and normal tables.
     fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<()>>;
@@ -189,7 +192,7 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
 /// What one replica has of a bucket.
 type ReplicaFiles = (DnodeId, Vec<vnode::InspectedFile>);
 
-/// Resolves when a queued write is applied and as durable as `WAL_LEVEL` requires.
+/// Resolves when a queued write is applied, and as durable as its [`vnode::Ack`] requires.
 pub type PendingWrite = BoxFuture<'static, Result<WriteOutcome>>;
 
 /// One consumer's cursor on a topic in one vgroup.

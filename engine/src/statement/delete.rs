@@ -108,9 +108,20 @@ impl Engine {
     ) -> Result<u64> {
         let mut outcomes = VgroupOutcomes::default();
         while let Some(Part { layout, vgroup, target }) = parts.pop_front() {
-            let request =
-                DeleteRequest { target: target.clone(), range, origin: session.origin, fence: session.fence };
-            let after = match async { self.vnode(vgroup)?.delete(request).await }.await {
+            let delete = async {
+                let (vnode, target) = (self.vnode(vgroup)?, target.clone());
+                let ack = session.ack(&layout, vgroup, &*vnode).await?;
+                vnode
+                    .delete(DeleteRequest {
+                        target,
+                        range,
+                        origin: session.origin,
+                        fence: session.fence,
+                        ack,
+                    })
+                    .await
+            };
+            let after = match delete.await {
                 Ok(outcome) => {
                     outcomes.record(vgroup, Ok(outcome.affected_rows));
                     continue;

@@ -31,7 +31,7 @@ mod view;
 mod view_impact;
 mod written_delete;
 
-pub use block::{Admission, BlockDrops};
+pub use block::{Admission, TransactionBlock};
 pub use written_delete::DeletePreview;
 pub(crate) use written_delete::WrittenDelete;
 

@@ -12,10 +12,11 @@ use query::plan::{DeletePlan, plan_delete, use_standard_comparisons};
 use query::source::{Relation, TimeRange};
 use tokio::time::{Instant, timeout_at};
 
-use super::row_copies::{first_kept, name_and_schema};
+use super::block::save_rows;
+use super::row_copies::first_kept;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::saved_rows::{RowSelection, SavedRows, SavedRowsSlot};
+use crate::saved_rows::{RowSelection, SavedRows};
 use crate::select::{Purpose, find_slips};
 use crate::session::{Session, StatementContext};
 
@@ -97,11 +98,19 @@ impl Engine {
                 }
                 notes.push(slip.note());
             }
-            let saved = match &session.saved_rows {
-                Some(slot) => Some(self.save_for_rollback(session, cx, &mut deletion, slot).await?),
-                None => None,
+            let (saved, outcome) = match &session.saved_rows {
+                Some(slot) => {
+                    let mut fenced = session.clone();
+                    let saved = self.save_for_rollback(&mut fenced, cx, &mut deletion, slot).await?;
+                    let outcome = self.apply_delete(&fenced, deletion.relation, deletion.plan).await;
+                    let explain = |error: Error| match error.code() {
+                        Code::StreamFenced => Error::of(Code::BlockRolledBack),
+                        _ => error,
+                    };
+                    (Some(saved), outcome.map_err(explain)?)
+                }
+                None => (None, self.apply_delete(session, deletion.relation, deletion.plan).await?),
             };
-            let outcome = self.apply_delete(session, deletion.relation, deletion.plan).await?;
             if let (Some(saved), Outcome::Affected(affected) | Outcome::Warned { affected, .. }) =
                 (saved, &outcome)
                 && *affected > saved
@@ -115,13 +124,13 @@ impl Engine {
     }
 
     /// Copies the rows that the user can read, and returns their number. The DELETE then ends at the newest of them, so
-    /// that it takes no live rows that arrive meanwhile.
+    /// that it takes no live rows that arrive meanwhile, and `session` has its fence.
     async fn save_for_rollback(
         &self,
-        session: &Session,
+        session: &mut Session,
         cx: &StatementContext,
         deletion: &mut Deletion,
-        slot: &SavedRowsSlot,
+        slot: &SavedRows,
     ) -> Result<u64> {
         let (relation, plan) = (deletion.relation.clone(), &deletion.plan);
         // With `if_selected`, it is refused or deletes nothing.
@@ -129,22 +138,21 @@ impl Engine {
             return Ok(0);
         }
         let copying = async {
-            let Some(times) = self.selected_rows(session, cx, deletion).await?.times else { return Ok(None) };
+            let Selected { rows, times: Some(times) } = self.selected_rows(session, cx, deletion).await?
+            else {
+                return Ok(None);
+            };
             let range = TimeRange { first: times.first.max(first_kept(&relation, cx.now_ns)), ..times };
             let children = self.selected_children(&relation, plan.children.as_ref()).await?;
-            let copy = self.copy_name(name_and_schema(&relation)?.0, "saved");
-            let saved =
-                SavedRows { selection: RowSelection { relation, range, children }, copy, is_complete: false };
-            // Recorded first, because the future may be dropped.
-            *slot.lock() = Some(saved.clone());
-            let rows = self.copy_rows(session, &saved.selection, &saved.copy).await?;
-            *slot.lock() = Some(SavedRows { is_complete: true, ..saved });
-            Ok(Some((rows, times.last_inclusive)))
+            let (copied, fence) =
+                save_rows(self, session, slot, RowSelection { relation, range, children }).await?;
+            Ok(Some((copied.unwrap_or(rows), times.last_inclusive, fence)))
         };
         let copied = copying.await.map_err(|error: Error| {
             error.about("(nothing was deleted, because the rows were not saved for a rollback; autocommit saves none)")
         })?;
-        let Some((rows, newest)) = copied else { return Ok(0) };
+        let Some((rows, newest, fence)) = copied else { return Ok(0) };
+        session.fence = Some(fence);
         deletion.plan.range.last_inclusive = newest;
         Ok(rows)
     }

@@ -19,12 +19,14 @@ pub(super) async fn commit(
     engine: &Engine,
     user: &str,
     request: v1::CommitRequest,
+    awaits_sync: bool,
 ) -> Result<v1::CommitResponse> {
     let v1::CommitRequest { consumer, group, offsets, keep } = request;
     let consumer = ConsumerId(consumer);
     let topics = Vec::from_iter(offsets.iter().map(|offset| TopicId(offset.topic)));
     let mut results = engine.mnode.check_consume(user, consumer, &topics).await?;
 
+    let metadata = engine.cache.metadata();
     let (mut authorized, mut commits, mut outage) = (Vec::new(), Vec::new(), None);
     for (given, result) in offsets.iter().zip(&mut results).filter(|(_, result)| result.is_ok()) {
         let snapshot = match wire::snapshot_commit(given) {
@@ -36,8 +38,20 @@ pub(super) async fn commit(
         };
         let (topic, vgroup) = (TopicId(given.topic), VgroupId(given.vgroup));
         let (epoch, offset, sequence) = (Epoch(given.epoch), Version(given.offset), given.sequence);
-        let commit =
-            CommitRequest { topic, group: group.clone(), consumer, epoch, offset, sequence, keep, snapshot };
+        let database = metadata.catalog().database_of(vgroup).filter(|_| !awaits_sync);
+        let ack =
+            database.map_or(vnode::Ack::Durable, |database| routing::earliest_ack(&metadata, &database.info));
+        let commit = CommitRequest {
+            topic,
+            group: group.clone(),
+            consumer,
+            epoch,
+            offset,
+            sequence,
+            keep,
+            snapshot,
+            ack,
+        };
         match skipped_parents::before_commit(engine, vgroup, &commit).await {
             Ok(()) => {
                 let owner = OwnerCommit { consumer, topic, vgroup, epoch, offset };

@@ -213,7 +213,20 @@ impl Reset {
         let (consumer, topic) = (self.consumer, self.topic.info.id);
         let commits = Vec::from_iter(offsets.iter().map(|&(ResetOffset { vgroup, offset, .. }, epoch)| {
             let (group, sequence, keep) = (self.group.clone(), 1, false);
-            (vgroup, CommitRequest { topic, group, consumer, epoch, offset, sequence, keep, snapshot: None })
+            (
+                vgroup,
+                CommitRequest {
+                    topic,
+                    group,
+                    consumer,
+                    epoch,
+                    offset,
+                    sequence,
+                    keep,
+                    snapshot: None,
+                    ack: vnode::Ack::Durable,
+                },
+            )
         }));
         let outcomes = self
             .engine

@@ -26,12 +26,13 @@ pub struct Subscriptions {
     session: Session,
     peer: Option<SocketAddr>,
     account: Option<ClientAccount>,
+    awaits_sync: bool,
 }
 
 impl Engine {
     /// The subscription service for `session`. SHOW CONSUMERS lists `peer` as the end point of its consumers.
     pub fn subscriptions(self: &Arc<Self>, session: Session, peer: Option<SocketAddr>) -> Subscriptions {
-        Subscriptions { engine: Arc::clone(self), session, peer, account: None }
+        Subscriptions { engine: Arc::clone(self), session, peer, account: None, awaits_sync: true }
     }
 }
 
@@ -40,6 +41,12 @@ impl Subscriptions {
     #[must_use]
     pub fn with_account(self, account: ClientAccount) -> Self {
         Self { account: Some(account), ..self }
+    }
+
+    /// Answers commits before their fsync, for a consumer that commits each message before it delivers it.
+    #[must_use]
+    pub fn without_sync(self) -> Self {
+        Self { awaits_sync: false, ..self }
     }
 
     /// An in-process consumer keeps this service for its lifetime, so each call checks that the session is still open.
@@ -114,7 +121,7 @@ impl SubscriptionService for Subscriptions {
     async fn commit(&self, request: v1::CommitRequest) -> Result<v1::CommitResponse> {
         self.engine.require_group_access(&self.session, &request.group)?;
         self.own_consumer(request.consumer).await?;
-        offsets::commit(&self.engine, self.user()?, request).await.map_err(for_client)
+        offsets::commit(&self.engine, self.user()?, request, self.awaits_sync).await.map_err(for_client)
     }
 
     async fn release(&self, request: v1::ReleaseRequest) -> Result<()> {

@@ -242,6 +242,7 @@ pub(super) async fn undo_skip(
         sequence: 0,
         keep: false,
         snapshot: None,
+        ack: vnode::Ack::Durable,
     };
     vnode.commit(vec![commit]).await?.into_iter().collect()
 }

@@ -117,6 +117,7 @@ async fn store_start(
         sequence: 0,
         keep: false,
         snapshot: None,
+        ack: vnode::Ack::Durable,
     };
     let vnode = engine.router.route(vgroup)?;
     vnode.commit(vec![commit]).await?.into_iter().collect::<Result<()>>().map(|()| true)

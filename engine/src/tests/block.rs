@@ -5,10 +5,11 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use model::{Code, Result, SqlDialect, Zone};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::Fixture;
 use super::recording::Script;
-use crate::{BlockDrops, Outcome};
+use crate::{Outcome, TransactionBlock};
 
 /// Has one row in the normal table `t`, and one in the child `c`.
 async fn filled() -> Fixture {
@@ -19,17 +20,13 @@ async fn filled() -> Fixture {
 }
 
 /// Runs statements as the PostgreSQL port does in a block. Returns the last outcome.
-pub(super) async fn run(fixture: &Fixture, block: &mut BlockDrops, script: &str) -> Result<Outcome> {
+pub(super) async fn run(fixture: &Fixture, block: &mut TransactionBlock, script: &str) -> Result<Outcome> {
     let cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
     let mut last = Outcome::Done;
     for sql in script.split("; ") {
-        let mut session = fixture.root.clone();
-        last = match fixture.engine.admit_to_block(&session, &cx, block, sql).await?.deferred {
+        last = match fixture.engine.admit_to_block(&fixture.root, &cx, block, sql).await?.deferred {
             Some(outcome) => outcome,
-            None => {
-                block.attach(&mut session);
-                fixture.engine.execute(&session, &cx, sql).await?
-            }
+            None => fixture.engine.execute(&block.attach(&fixture.root), &cx, sql).await?,
         };
     }
     Ok(last)
@@ -52,9 +49,9 @@ async fn a_rollback_leaves_the_old_tables() {
         "DROP STABLE s; CREATE STABLE s (ts TIMESTAMP, w INT) TAGS (g INT)",
         "DROP DATABASE d; CREATE DATABASE d VGROUPS 1; USE d",
     ] {
-        let mut block = BlockDrops::default();
+        let mut block = TransactionBlock::default();
         run(&fixture, &mut block, script).await.unwrap();
-        fixture.engine.roll_back_block(&fixture.root, block).await;
+        fixture.engine.roll_back_block(block).await;
         assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"], "{script}");
         assert_eq!(fixture.sql("SELECT k FROM s").await, ["7"], "{script}");
         assert_eq!(fixture.sql("SHOW TABLES").await.len(), 2, "{script}");
@@ -64,13 +61,13 @@ async fn a_rollback_leaves_the_old_tables() {
 
 #[tokio::test]
 async fn a_rollback_restores_tags_exactly() {
-    let (fixture, mut block) = (Fixture::new().await, BlockDrops::default());
+    let (fixture, mut block) = (Fixture::new().await, TransactionBlock::default());
     fixture.sql("CREATE STABLE j (ts TIMESTAMP, v INT) TAGS (k JSON)").await;
     fixture.sql(r#"INSERT INTO c USING j TAGS ('{"a":"b"}') VALUES ('2024-01-01', 1)"#).await;
     fixture.sql("CREATE STABLE g (ts TIMESTAMP, v INT) TAGS (lat DOUBLE)").await;
     fixture.sql("INSERT INTO e USING g TAGS (52.123456789) VALUES ('2024-01-01', 1)").await;
     run(&fixture, &mut block, "DROP TABLE c, e; SELECT 1").await.unwrap();
-    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+    let warnings = fixture.engine.roll_back_block(block).await;
     assert!(warnings.concat().contains("ran on the super table while c was dropped"), "{warnings:?}");
     assert_eq!(fixture.sql("SELECT v FROM j WHERE k->'a' = 'b'").await, ["1"]);
     assert_eq!(fixture.sql("SELECT lat FROM g").await, ["52.123456789"]);
@@ -83,9 +80,9 @@ async fn named(fixture: &Fixture, prefix: &str) -> String {
 
 #[tokio::test]
 async fn a_rollback_sets_the_rows_of_the_successor_aside() {
-    let (fixture, mut block) = (filled().await, BlockDrops::default());
+    let (fixture, mut block) = (filled().await, TransactionBlock::default());
     run(&fixture, &mut block, REPLACE).await.unwrap();
-    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+    let warnings = fixture.engine.roll_back_block(block).await;
 
     assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"]);
     let aside = named(&fixture, "t_undone_").await;
@@ -96,11 +93,11 @@ async fn a_rollback_sets_the_rows_of_the_successor_aside() {
 
 #[tokio::test]
 async fn a_rollback_leaves_the_table_of_another_client() {
-    let (fixture, mut block) = (filled().await, BlockDrops::default());
+    let (fixture, mut block) = (filled().await, TransactionBlock::default());
     run(&fixture, &mut block, "DROP TABLE t; SELECT 1").await.unwrap();
     fixture.sql("CREATE TABLE t (ts TIMESTAMP, v INT) COMMENT 'old'").await;
     fixture.sql("INSERT INTO t VALUES ('2024-01-01', 2)").await;
-    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+    let warnings = fixture.engine.roll_back_block(block).await;
 
     assert_eq!(fixture.sql("SELECT v FROM t").await, ["2"]);
     let copy = named(&fixture, "t_saved_").await;
@@ -123,6 +120,17 @@ fn interrupt(
     script.lock().interruption = Some((method, next));
 }
 
+/// Lets that request hang for ever, as a crash would. The result resolves when it does.
+pub(super) fn stop_at(fixture: &Fixture, method: &'static str, skipped: usize) -> oneshot::Receiver<()> {
+    let (stopped, has_stopped) = oneshot::channel();
+    let stop = async move {
+        stopped.send(()).unwrap();
+        std::future::pending::<()>().await;
+    };
+    interrupt(&fixture.router.script, method, skipped, Box::pin(stop));
+    has_stopped
+}
+
 /// Replaces `t` and rolls that back, while another client runs `change` before one of the block's requests. Returns
 /// whether the client was told that it has changed a row, or `None` if there were too few requests.
 async fn race(fixture: &Fixture, change: &'static str, method: &'static str, skipped: usize) -> Option<bool> {
@@ -132,7 +140,7 @@ async fn race(fixture: &Fixture, change: &'static str, method: &'static str, ski
     fixture.sql("CREATE TABLE t (ts TIMESTAMP, v INT) COMMENT 'old'").await;
     fixture.sql("INSERT INTO t VALUES ('2024-01-01', 1)").await;
     let (engine, session) = (Arc::clone(&fixture.engine), fixture.root.clone());
-    let (answer, mut answered) = tokio::sync::oneshot::channel();
+    let (answer, mut answered) = oneshot::channel();
     let other = async move {
         let cx = engine.context(Some("d".into()), Zone::UTC);
         let outcome = engine.execute(&session, &cx, change).await;
@@ -141,12 +149,12 @@ async fn race(fixture: &Fixture, change: &'static str, method: &'static str, ski
     };
     interrupt(&fixture.router.script, method, skipped, Box::pin(other));
 
-    let mut block = BlockDrops::default();
+    let mut block = TransactionBlock::default();
     if let Err(error) = run(fixture, &mut block, "DROP TABLE t; CREATE TABLE t (ts timestamptz, v int)").await
     {
         assert!(error.to_string().contains("while its rows change"), "{error}");
     }
-    fixture.engine.roll_back_block(&fixture.root, block).await;
+    fixture.engine.roll_back_block(block).await;
     fixture.router.script.lock().interruption = None;
     answered.try_recv().ok()
 }
@@ -181,7 +189,7 @@ async fn a_rollback_loses_no_change_of_another_client_at_any_step() {
 
 #[tokio::test]
 async fn a_commit_removes_no_rows_that_came_after_their_statement() {
-    let (fixture, mut block) = (filled().await, BlockDrops::default());
+    let (fixture, mut block) = (filled().await, TransactionBlock::default());
     run(&fixture, &mut block, "DROP STABLE s; DELETE FROM t").await.unwrap();
     fixture.sql("INSERT INTO t VALUES ('2024-01-02', 2)").await;
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
@@ -190,7 +198,7 @@ async fn a_commit_removes_no_rows_that_came_after_their_statement() {
 
 #[tokio::test]
 async fn a_commit_leaves_the_new_tables_and_no_copy() {
-    let (fixture, mut block) = (filled().await, BlockDrops::default());
+    let (fixture, mut block) = (filled().await, TransactionBlock::default());
     run(&fixture, &mut block, REPLACE).await.unwrap();
     run(&fixture, &mut block, "DROP STABLE s").await.unwrap();
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
@@ -211,21 +219,21 @@ async fn a_super_table_or_database_is_replaced_only_at_commit() {
         ("DROP STABLE s; INSERT INTO c USING used TAGS (1) VALUES ('2024-01-02', 3)", Code::NotSupported),
         ("DROP STABLE s; DROP STABLE used", Code::TopicMustDrop),
     ] {
-        let error = run(&fixture, &mut BlockDrops::default(), script).await.unwrap_err();
+        let error = run(&fixture, &mut TransactionBlock::default(), script).await.unwrap_err();
         assert_eq!(error.code(), code, "{script}");
     }
     for next in ["INSERT INTO c VALUES ('2024-01-02', 3)", "CREATE TABLE e USING s TAGS (1)", "DROP STABLE s"]
     {
         let error =
-            run(&fixture, &mut BlockDrops::default(), &format!("{replace}; {next}")).await.unwrap_err();
+            run(&fixture, &mut TransactionBlock::default(), &format!("{replace}; {next}")).await.unwrap_err();
         assert!(error.help().contains("COMMIT right after"), "{next}");
     }
     fixture.sql("DROP TOPIC reader").await;
     let script = "DROP DATABASE d; CREATE DATABASE d REPLICA 3";
-    assert!(run(&fixture, &mut BlockDrops::default(), script).await.is_err());
+    assert!(run(&fixture, &mut TransactionBlock::default(), script).await.is_err());
     assert_eq!(fixture.sql("SELECT v FROM s").await, ["1"]);
 
-    let mut block = BlockDrops::default();
+    let mut block = TransactionBlock::default();
     run(&fixture, &mut block, replace).await.unwrap();
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert!(fixture.sql("SELECT w FROM s").await.is_empty());
@@ -239,14 +247,14 @@ async fn a_column_is_not_dropped_for_a_statement_that_is_refused() {
     for next in
         ["ALTER TABLE t ADD v integer", "ALTER TABLE t ADD IF NOT EXISTS v int", "ALTER TABLE t ADD x serial"]
     {
-        let mut block = BlockDrops::default();
+        let mut block = TransactionBlock::default();
         let error =
             run(&fixture, &mut block, &format!("ALTER TABLE t DROP COLUMN v; {next}")).await.unwrap_err();
         assert_eq!(error.code(), Code::NotSupported, "{error}");
-        fixture.engine.roll_back_block(&fixture.root, block).await;
+        fixture.engine.roll_back_block(block).await;
         assert_eq!(fixture.sql("SELECT v FROM t").await, ["1"], "{next}");
     }
-    let mut block = BlockDrops::default();
+    let mut block = TransactionBlock::default();
     run(
         &fixture,
         &mut block,
@@ -258,7 +266,7 @@ async fn a_column_is_not_dropped_for_a_statement_that_is_refused() {
     fixture.engine.commit_block(&fixture.root, block).await.unwrap();
     assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "v"]);
 
-    let (mut block, cx) = (BlockDrops::default(), fixture.engine.context(Some("d".into()), Zone::UTC));
+    let (mut block, cx) = (TransactionBlock::default(), fixture.engine.context(Some("d".into()), Zone::UTC));
     run(&fixture, &mut block, "ALTER TABLE t ADD w int; ALTER TABLE t DROP COLUMN v").await.unwrap();
     fixture.engine.prepare_in_block(&fixture.root, &cx, &mut block, "SELECT * FROM t").await.unwrap();
     assert_eq!(fixture.sql("DESCRIBE t").await, ["ts", "w"]);

@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::block::run;
 use super::{Fixture, PASSWORD, log_in, seeds};
-use crate::{BlockDrops, Outcome};
+use crate::{Outcome, TransactionBlock};
 
 const DAY_MS: i64 = 86_400_000;
 const START_MS: i64 = 1_700_000_000_000;
@@ -77,7 +77,7 @@ async fn a_rollback_restores_every_deleted_row_and_a_commit_none() {
     let mut rows = Rows::new();
     for seed in seeds(8) {
         let mut rng = StdRng::seed_from_u64(seed);
-        let (mut block, mut deleted) = (BlockDrops::default(), Vec::new());
+        let (mut block, mut deleted) = (TransactionBlock::default(), Vec::new());
         for step in 0..24 {
             if step < 16 || rng.random() {
                 run(&fixture, &mut block, &random_insert(&mut rng, &mut rows)).await.unwrap();
@@ -91,7 +91,7 @@ async fn a_rollback_restores_every_deleted_row_and_a_commit_none() {
         if seed % 4 == 3 {
             assert_eq!(fixture.engine.commit_block(&fixture.root, block).await.unwrap(), [""; 0]);
         } else {
-            fixture.engine.roll_back_block(&fixture.root, block).await;
+            fixture.engine.roll_back_block(block).await;
             rows.extend(deleted.into_iter().rev().flatten());
         }
         assert_eq!(stored(&fixture).await, rows, "seed {seed}");
@@ -102,11 +102,11 @@ async fn a_rollback_restores_every_deleted_row_and_a_commit_none() {
 
 #[tokio::test]
 async fn a_rollback_keeps_the_rows_that_it_overwrites() {
-    let (fixture, mut block) = (Fixture::new().await, BlockDrops::default());
+    let (fixture, mut block) = (Fixture::new().await, TransactionBlock::default());
     fixture.sql("INSERT INTO c USING s TAGS (1) VALUES ('2024-01-01', 1)").await;
     run(&fixture, &mut block, "DELETE FROM s").await.unwrap();
     fixture.sql("INSERT INTO c VALUES ('2024-01-01', 2) ('2024-01-02', 3)").await;
-    let warnings = fixture.engine.roll_back_block(&fixture.root, block).await;
+    let warnings = fixture.engine.roll_back_block(block).await;
 
     assert_eq!(fixture.sql("SELECT v FROM c").await, ["1", "3"]);
     let undone = fixture.sql("SHOW TABLES LIKE 's_undone%'").await.concat();
@@ -116,7 +116,7 @@ async fn a_rollback_keeps_the_rows_that_it_overwrites() {
 
 #[tokio::test]
 async fn a_row_that_arrives_while_the_others_are_copied_is_not_deleted() {
-    let (fixture, mut block) = (Fixture::new().await, BlockDrops::default());
+    let (fixture, mut block) = (Fixture::new().await, TransactionBlock::default());
     fixture.sql("INSERT INTO c USING s TAGS (1) VALUES ('2024-01-01', 1)").await;
     let (engine, session) = (std::sync::Arc::clone(&fixture.engine), fixture.root.clone());
     let live = async move {
@@ -125,20 +125,19 @@ async fn a_row_that_arrives_while_the_others_are_copied_is_not_deleted() {
     };
     fixture.router.script.lock().interruption = Some(("begin_write", Box::pin(live)));
     run(&fixture, &mut block, "DELETE FROM c").await.unwrap();
-    fixture.engine.roll_back_block(&fixture.root, block).await;
+    fixture.engine.roll_back_block(block).await;
     assert_eq!(fixture.sql("SELECT v FROM c").await, ["1", "2"]);
 }
 
 #[tokio::test]
 async fn a_user_who_cannot_read_still_deletes_and_is_warned() {
-    let (fixture, mut block) = (Fixture::new().await, BlockDrops::default());
+    let (fixture, mut block) = (Fixture::new().await, TransactionBlock::default());
     fixture.sql("INSERT INTO c USING s TAGS (1) VALUES ('2024-01-01', 1)").await;
     fixture.sql("GRANT WRITE ON d.* TO u").await;
-    let mut session = log_in(&fixture.engine, "u", PASSWORD).await;
+    let session = log_in(&fixture.engine, "u", PASSWORD).await;
     let cx = fixture.engine.context(Some("d".into()), Zone::UTC).with_dialect(SqlDialect::Standard);
     fixture.engine.admit_to_block(&session, &cx, &mut block, "DELETE FROM c").await.unwrap();
-    block.attach(&mut session);
-    let outcome = fixture.engine.execute(&session, &cx, "DELETE FROM c").await.unwrap();
+    let outcome = fixture.engine.execute(&block.attach(&session), &cx, "DELETE FROM c").await.unwrap();
     assert_matches!(outcome, Outcome::Warned { affected: 1, note } if note.contains("only 0 of the 1"));
 }
 
@@ -151,12 +150,12 @@ async fn cascade_drops_the_views_once_the_table_is_dropped() {
     for (view, source) in [("v", "t"), ("w", "v"), ("kept", "other")] {
         fixture.sql(&format!("CREATE VIEW {view} AS SELECT * FROM {source}")).await;
     }
-    let mut block = BlockDrops::default();
+    let mut block = TransactionBlock::default();
     run(&fixture, &mut block, "DROP TABLE t CASCADE").await.unwrap();
-    fixture.engine.roll_back_block(&fixture.root, block).await;
+    fixture.engine.roll_back_block(block).await;
     assert_eq!(fixture.sql("SHOW VIEWS").await.len(), 3);
 
-    let mut block = BlockDrops::default();
+    let mut block = TransactionBlock::default();
     run(&fixture, &mut block, "DROP TABLE IF EXISTS t, missing CASCADE").await.unwrap();
     let notes = fixture.engine.commit_block(&fixture.root, block).await.unwrap().concat();
     assert!(notes.contains("view d.v") && notes.contains("view d.w"), "{notes}");
@@ -171,7 +170,7 @@ async fn add_column_if_not_exists_can_be_repeated() {
     for table in ["t", "s"] {
         let add =
             format!("ALTER TABLE {table} ADD COLUMN IF NOT EXISTS v text, ADD COLUMN IF NOT EXISTS w int");
-        run(&fixture, &mut BlockDrops::default(), &format!("{add}; {add}")).await.unwrap();
+        run(&fixture, &mut TransactionBlock::default(), &format!("{add}; {add}")).await.unwrap();
         assert_eq!(fixture.sql(&format!("DESCRIBE {table}")).await[..3], ["ts", "v", "w"]);
         let again = fixture.try_sql(&fixture.root, &format!("ALTER TABLE {table} ADD COLUMN w INT")).await;
         assert_matches!(again.unwrap_err().code(), Code::DuplicateColumn | Code::ColumnExists);

@@ -1,13 +1,11 @@
 //! How a table gets its hidden key, and what shows the key.
 
-use std::sync::Arc;
-
 use futures::future::join_all;
 use model::{Code, Result, SqlDialect, Zone};
-use tokio::sync::oneshot;
 
+use super::block::stop_at;
 use super::{Fixture, PASSWORD, log_in};
-use crate::{BlockDrops, Load, Outcome, SqlSettings, StatementContext};
+use crate::{Load, Outcome, SqlSettings, StatementContext, TransactionBlock};
 
 const CREATE: &str = "CREATE TABLE t (ts timestamptz, status text, v float8)";
 const EARLIER: &str = "INSERT INTO t VALUES ('2023-01-01', 'old', 0)";
@@ -132,10 +130,11 @@ async fn a_table_that_cannot_get_the_key_refuses_the_load() {
 async fn a_rollback_restores_identical_rows() {
     let db = Fixture::new().await;
     db.loads(&[CREATE, &format!("{COLLIDING}, ('2024-01-01', 'on', 1)")]).await;
-    for script in ["DELETE FROM t", "DROP TABLE t; SELECT 1"] {
-        let mut block = BlockDrops::default();
+    let reload = "DELETE FROM t; INSERT INTO t VALUES ('2024-01-01', 'idle', 3); DELETE FROM t";
+    for script in ["DELETE FROM t", "DROP TABLE t; SELECT 1", reload] {
+        let mut block = TransactionBlock::default();
         super::block::run(&db, &mut block, script).await.unwrap();
-        db.engine.roll_back_block(&db.root, block).await;
+        db.engine.roll_back_block(block).await;
         db.loads(&[COLLIDING]).await;
         assert_eq!(db.sql(STATUSES).await, ["on", "on", "off"], "{script}");
     }
@@ -147,10 +146,10 @@ async fn a_reload_that_fails_halfway_doubles_nothing() {
     db.loads(&[CREATE, "INSERT INTO t VALUES ('2024-01-01', 'old', 0)"]).await;
     // The first reload gives the table its hidden key.
     for _ in 0..2 {
-        let mut block = BlockDrops::default();
+        let mut block = TransactionBlock::default();
         super::block::run(&db, &mut block, "DELETE FROM t").await.unwrap();
         db.loads(&[COLLIDING]).await;
-        db.engine.roll_back_block(&db.root, block).await;
+        db.engine.roll_back_block(block).await;
         assert_eq!(db.sql(STATUSES).await, ["old"]);
         let undone = db.sql("SHOW TABLES LIKE 't_undone%'").await.concat();
         assert_eq!(db.sql(&format!("SELECT status FROM {undone} ORDER BY v")).await, ["on", "off"]);
@@ -190,44 +189,27 @@ async fn concurrent_loads_keep_all_their_rows() {
 /// Stops the server before each DDL request or write of the change, as a crash would.
 #[tokio::test]
 async fn an_interrupted_change_loses_no_row() {
-    fn stop_at(db: &Fixture, method: &'static str, skipped: usize, stopped: oneshot::Sender<()>) {
-        fn arm(
-            script: &Arc<parking_lot::Mutex<super::recording::Script>>,
-            method: &'static str,
-            skipped: usize,
-            stopped: oneshot::Sender<()>,
-        ) {
-            let next = Arc::clone(script);
-            let interruption = async move {
-                if skipped > 0 {
-                    return arm(&next, method, skipped - 1, stopped);
-                }
-                stopped.send(()).unwrap();
-                std::future::pending::<()>().await;
-            };
-            script.lock().interruption = Some((method, Box::pin(interruption)));
-        }
-        arm(&db.router.script, method, skipped, stopped);
-    }
-
     let steps =
         (0..5).map(|skipped| ("define", skipped)).chain((0..3).map(|skipped| ("begin_write", skipped)));
     let mut incomplete = 0;
     for (method, skipped) in steps {
         let db = Fixture::new().await;
         db.loads(&[CREATE, EARLIER]).await;
-        let (stopped, has_stopped) = oneshot::channel();
-        stop_at(&db, method, skipped, stopped);
+        let has_stopped = stop_at(&db, method, skipped);
         tokio::select! {
             () = db.loads(&[COLLIDING]) => panic!("there is no {method} {skipped}"),
             _ = has_stopped => {}
         }
         let db = db.restart().await;
-        if let Some((_, copy)) = db.comment().await.split_once("more rows are in ") {
-            db.sql(&format!("INSERT INTO t SELECT * FROM {copy}")).await;
-            incomplete += 1;
+        incomplete += usize::from(db.comment().await.contains("incomplete"));
+        if method == "begin_write" {
+            db.sql("ALTER TABLE t COMMENT 'changed meanwhile'").await;
+            db.sql("ALTER TABLE t ADD COLUMN w INT").await;
         }
-        db.loads(&[COLLIDING]).await;
+        db.engine.finish_abandoned_blocks().await;
+        assert!(!db.comment().await.contains("incomplete"), "{method} {skipped}");
+        assert_eq!(db.sql("SHOW TABLES").await, ["t"], "{method} {skipped}");
+        db.loads(&[&COLLIDING.replace("VALUES", "(ts, status, v) VALUES")]).await;
         assert_eq!(db.sql(STATUSES).await, ["old", "on", "off"], "{method} {skipped}");
     }
     assert_eq!(incomplete, 2);

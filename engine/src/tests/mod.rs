@@ -2,6 +2,7 @@
 
 mod bi_mode;
 mod block;
+mod block_crashes;
 mod block_deletes;
 mod consumer;
 mod documents;

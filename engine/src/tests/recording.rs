@@ -97,6 +97,7 @@ macro_rules! forward {
 
 forward! {
     begin_write(request: [Arc<WriteRequest>]) -> PendingWrite;
+    sync(request: [vnode::SyncRequest]) -> bool;
     define(ddl: [TableDdl], origin: [Origin]) -> ();
     delete(request: [DeleteRequest]) -> DeleteOutcome;
     reserve_times(requests: [Vec<vnode::TimesRequest>]) -> Vec<i64>;

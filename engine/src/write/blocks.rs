@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use mnode::Catalog;
 use model::{
     AcceptedTimes, Clock as _, Code, DatabaseInfo, Error, Result, Retry, TableKind, TableSchema, TableUid,
@@ -14,7 +14,7 @@ use query::ast::ObjectName;
 use query::insert::{InsertPlan, VgroupWrite};
 use routing::PendingWrite;
 use routing::layout::{divide_block, divide_write, join_writes};
-use vnode::WriteRequest;
+use vnode::{Ack, Fence, WriteRequest};
 
 use super::written::Written;
 use crate::engine::Engine;
@@ -125,9 +125,23 @@ impl Engine {
             let replicated = session.origin.is_replication();
             let (as_of_ns, fence) = (Some(as_of_ns), session.fence);
             let generated = if session.generates_times { (0..blocks.len()).collect() } else { Vec::new() };
-            let request =
-                WriteRequest { blocks, replicated, as_of_ns, fence, generated, ..WriteRequest::default() };
-            match self.begin_part(&database, vnode, Arc::new(request)).await {
+            let begin = async {
+                let ack = match &vnode {
+                    Ok(vnode) => session.ack(&database, vgroup, &**vnode).await?,
+                    Err(_) => Ack::Durable,
+                };
+                let request = WriteRequest {
+                    blocks,
+                    replicated,
+                    as_of_ns,
+                    fence,
+                    generated,
+                    ack,
+                    ..WriteRequest::default()
+                };
+                self.begin_part(&database, vnode, Arc::new(request)).await
+            };
+            match begin.await {
                 Ok(write) => pending.push((vgroup, write)),
                 Err(error) => {
                     outcomes.fail(parts.by_ref().map(|(_, unsent)| unsent.vgroup).chain([vgroup]), error)
@@ -157,6 +171,25 @@ impl Engine {
                 pending.push(begun.unwrap_or_else(|error| Box::pin(std::future::ready(Err(error)))));
             }
             Ok(join_writes(pending))
+        })
+    }
+
+    /// Makes the answered changes of a database durable at every `WAL_LEVEL`. Returns the layout whose vgroups it has synced,
+    /// which is newer after a split.
+    ///
+    /// # Errors
+    /// A vgroup is offline or cannot sync.
+    #[inline(never)]
+    pub fn sync_database(&self, mut layout: Arc<DatabaseInfo>) -> BoxFuture<'_, Result<Arc<DatabaseInfo>>> {
+        Box::pin(async move {
+            loop {
+                let sync = |vgroup| async move { self.vnode(vgroup)?.fence(Fence::SYNC).await };
+                let syncs = Vec::from_iter(layout.vgroups.iter().copied().map(sync));
+                match try_join_all(syncs).await {
+                    Ok(_) => return Ok(layout),
+                    Err(error) => layout = self.await_new_layout(&layout, error).await?,
+                }
+            }
         })
     }
 

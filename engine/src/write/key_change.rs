@@ -2,7 +2,8 @@
 //!
 //! A claim refuses other clients' changes until one proposal replaces the table. For an empty table, that is all. Stored
 //! rows are first copied to a table in the same vgroup, and afterwards copied back. So at each position of the WAL, one of
-//! the tables has all rows. While the new table lacks some, its comment names the copy.
+//! the tables has all rows. While the new table lacks some, its comment names the copy. The mnode lists the copy,
+//! so that the work is finished after a crash.
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use vnode::{ClaimMode, CreateTable, CreateTableKind, DropTable, ReplaceTable, Ta
 
 use super::keyless::{Keyless, changed_meanwhile};
 use crate::engine::Engine;
+use crate::saved_rows::{BlockId, HeldCopy};
 use crate::session::{Session, StatementContext};
 
 const HAS_KEY_COMMENT: &str = "keeps every different row, through the hidden key _tm_row";
@@ -57,7 +59,7 @@ impl Engine {
             let rekey = Rekey {
                 cx: self.context(Some(rows.database.name.clone()), Zone::UTC),
                 engine,
-                session: session.clone(),
+                session: session.without_block(),
                 table: Keyless { rows, info: Arc::clone(&table.info), is_rekeying: true },
                 holder: rand::rng().random(),
             };
@@ -67,6 +69,38 @@ impl Engine {
             });
             task.await.map_err(Error::internal)?
         })
+    }
+
+    /// Copies the rows of `copy` back into `name`, if that table has got its hidden key. No row is added twice.
+    pub(crate) async fn finish_rekey(
+        &self,
+        session: &Session,
+        cx: &StatementContext,
+        database: &Arc<DatabaseInfo>,
+        name: &str,
+        copy: &str,
+    ) -> Result<()> {
+        let Some(table) = self.current_table(database, name).await? else { return Ok(()) };
+        let Some(saved) = self.current_table(database, copy).await? else { return Ok(()) };
+        let (TableKind::Normal { schema }, TableKind::Normal { schema: saved }) = (&table.kind, &saved.kind)
+        else {
+            return Ok(());
+        };
+        if schema.hidden_key().is_none() {
+            return Ok(());
+        }
+        self.insert(session, cx, &copy_sql(saved, copy, name)).await?;
+        let comment =
+            table.comment.as_deref().and_then(|comment| comment.strip_suffix(&incomplete_note(copy)));
+        let Some(comment) = comment else { return Ok(()) };
+        let change = TableChange::Options { comment: Some(comment.to_owned()), ttl_days: None };
+        self.define_table(
+            session,
+            Arc::clone(database),
+            name,
+            TableDdl::Alter { name: name.to_owned(), change },
+        )
+        .await
     }
 }
 
@@ -134,13 +168,11 @@ impl Rekey {
             return self.define(name, replacement(comment)).await.map(|()| true);
         }
         let copy = copy_name(self.database(), name, self.cx.now_ns);
-        let names =
-            Vec::from_iter(schema.visible_columns().map(|(_, column)| quote_name(&column.name))).join(", ");
-        let copy_sql = |from: &str, to: &str| {
-            format!("INSERT INTO {} ({names}) SELECT {names} FROM {}", quote_name(to), quote_name(from))
-        };
-        if let Err(error) = self.save(&copy, &schema, &copy_sql(name, &copy)).await {
-            self.drop_copy(&copy).await;
+        let mut held =
+            self.engine.copies.begin(BlockId::default(), &self.database().name, name, copy.clone());
+        held.record(mnode::Undo::Rekey {}).await?;
+        if let Err(error) = self.save(&copy, &schema, &copy_sql(&schema, name, &copy)).await {
+            self.drop_copy(held).await;
             return Err(error);
         }
         let interrupted = |error: Error| {
@@ -155,19 +187,19 @@ impl Rekey {
                 quote_name(&copy)
             ))
         };
-        match self.define(name, replacement(format!("{comment}; incomplete, more rows are in {copy}"))).await
-        {
+        match self.define(name, replacement(comment + &incomplete_note(&copy))).await {
             // Only after this error is it certain that the table was not replaced.
             Err(error) if error.reason() == Some(ErrorReason::ClaimLost) => {
-                self.drop_copy(&copy).await;
+                self.drop_copy(held).await;
                 return Err(error);
             }
             replaced => replaced.map_err(interrupted)?,
         }
-        self.engine.insert(&self.session, &self.cx, &copy_sql(&copy, name)).await.map_err(interrupted)?;
-        let change = TableChange::Options { comment: Some(comment), ttl_days: None };
-        self.define(name, TableDdl::Alter { name: name.to_owned(), change }).await.map_err(interrupted)?;
-        self.drop_copy(&copy).await;
+        self.engine
+            .finish_rekey(&self.session, &self.cx, self.database(), name, &copy)
+            .await
+            .map_err(interrupted)?;
+        self.drop_copy(held).await;
         Ok(true)
     }
 
@@ -186,10 +218,12 @@ impl Rekey {
         self.engine.insert(&self.session, &self.cx, insert).await.map(drop)
     }
 
-    async fn drop_copy(&self, copy: &str) {
-        let ddl = TableDdl::Drop(vec![DropTable { name: copy.to_owned(), if_exists: true }]);
-        if let Err(error) = self.define(copy, ddl).await {
-            tracing::warn!(table = self.name(), copy, %error, "a copy was not dropped");
+    async fn drop_copy(&self, held: HeldCopy) {
+        let copy = &held.saved.name;
+        let ddl = TableDdl::Drop(vec![DropTable { name: copy.clone(), if_exists: true }]);
+        match self.define(copy, ddl).await {
+            Ok(()) => self.engine.copies.forget(vec![held]).await,
+            Err(error) => tracing::warn!(table = self.name(), copy, %error, "a copy was not dropped"),
         }
     }
 
@@ -214,6 +248,17 @@ impl Rekey {
     const fn database(&self) -> &Arc<DatabaseInfo> {
         &self.table.rows.database
     }
+}
+
+/// Ends the comment of a table that lacks rows of `copy`.
+fn incomplete_note(copy: &str) -> String {
+    format!("; incomplete, more rows are in {copy}")
+}
+
+fn copy_sql(schema: &TableSchema, from: &str, to: &str) -> String {
+    let names =
+        Vec::from_iter(schema.visible_columns().map(|(_, column)| quote_name(&column.name))).join(", ");
+    format!("INSERT INTO {} ({names}) SELECT {names} FROM {}", quote_name(to), quote_name(from))
 }
 
 /// All columns but the time get ids that `old` has never had, so that a write that was planned for it is refused.

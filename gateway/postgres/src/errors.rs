@@ -189,7 +189,7 @@ fn state_of(code: Code) -> &'static str {
         C::TopicMustDrop | C::StreamMustDrop => "2BP01",
         C::DatabaseNotExist => "3D000",
         C::DatabaseNotSpecified => "3F000",
-        C::Conflict | C::TypeChanged | C::NotLeader | C::VgroupSplit => "40001",
+        C::Conflict | C::TypeChanged | C::NotLeader | C::VgroupSplit | C::BlockRolledBack => "40001",
         C::OutcomeUnknown => "40003",
         C::Syntax | C::IncompleteSql | C::InsertSyntax | C::ColumnCount | C::ResultColumns => "42601",
         C::InvalidIdentifier | C::InvalidUserName => "42602",

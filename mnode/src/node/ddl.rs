@@ -68,8 +68,10 @@ impl Mnode {
             let plan = || self.inner.admit_alter_database(by, name, &changes);
             let begin = self.inner.submit_when_free(self.change, plan);
             let sets_replica = changes.iter().any(|change| matches!(change, DatabaseChange::Replica(_)));
-            // The leader sets REPLICA of the server's databases too, and a script cannot know who was first.
-            let may_be_set = sets_replica && model::is_server_database(name);
+            // The server sets these too, and a script cannot know who was first: REPLICA of its own databases, and the
+            // durability of all at an upgrade.
+            let may_be_set = (sets_replica && model::is_server_database(name))
+                || changes.contains(&DatabaseChange::WalFsyncPeriodMs(0));
             let outcome = match self.inner.statement(self.change, Box::pin(begin)).await {
                 Err(error) if error.code() == Code::OptionsNotChanged && may_be_set => DdlOutcome::Unchanged,
                 outcome => outcome?,

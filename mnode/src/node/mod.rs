@@ -29,6 +29,7 @@ mod probes;
 mod refusals;
 mod restore;
 mod running_probes;
+mod saved_copies;
 mod scrub;
 mod service_readers;
 mod show;
@@ -442,6 +443,7 @@ impl Inner {
             time_ns: self.clock.now_ns(),
             body: Bytes::from(command.encode()),
             schemas: Vec::new(),
+            writers: Some(1),
         })
     }
 

@@ -146,6 +146,8 @@ pub enum Command {
     Continuous { by: String, change: ContinuousChange },
     /// Replaces the statuses of some continuous queries.
     StoreContinuousStatuses { statuses: ContinuousStatuses },
+    /// Changes the list of the copies that a transaction block has saved.
+    SavedCopies(super::saved_copies::CopiesChange),
     /// Stores the offsets of alerts, by their topics.
     CheckpointAlerts { offsets: BTreeMap<TopicId, AlertOffsets> },
     /// A command that a node may send more than once. It is applied once.

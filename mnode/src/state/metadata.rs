@@ -17,12 +17,12 @@ use super::rules::Rules;
 use super::streams::Streams;
 use super::user_map::SharedUsers;
 use super::{
-    Catalog, ContinuousQuery, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement, Token,
-    User, settings,
+    Catalog, ContinuousQuery, Dnode, Documents, KafkaCatalog, MnodeState, MqttCatalog, Placement,
+    SavedCopies, Token, User, settings,
 };
 
 /// An immutable snapshot of the catalog, the integrations, the MQTT and Kafka catalogs, the queues and rule chains, the users,
-/// their tokens, the documents, the continuous queries, the settings, the dnodes and the placement.
+/// their tokens, the documents, the continuous queries, the saved copies, the settings, the dnodes and the placement.
 #[derive(Debug)]
 pub struct Metadata {
     catalog: Arc<Catalog>,
@@ -46,6 +46,7 @@ pub struct Metadata {
     kafka: Arc<KafkaCatalog>,
     documents: Arc<Documents>,
     continuous_queries: Arc<[Arc<ContinuousQuery>]>,
+    saved_copies: Arc<SavedCopies>,
 }
 
 impl Metadata {
@@ -76,6 +77,7 @@ impl Metadata {
             kafka: Arc::clone(&state.kafka),
             documents: Arc::clone(&state.documents),
             continuous_queries: Arc::clone(&state.continuous.queries),
+            saved_copies: Arc::clone(&state.saved_copies),
         }
     }
 
@@ -235,6 +237,12 @@ impl Metadata {
     #[must_use]
     pub fn documents(&self) -> &Documents {
         &self.documents
+    }
+
+    /// The copies that transaction blocks have saved for a rollback.
+    #[must_use]
+    pub fn saved_copies(&self) -> &SavedCopies {
+        &self.saved_copies
     }
 
     /// All continuous queries in order of creation.

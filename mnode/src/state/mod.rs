@@ -11,6 +11,7 @@ mod consumer;
 mod continuous;
 mod databases;
 mod documents;
+mod durability;
 mod extend;
 mod format;
 mod grant_list;
@@ -30,6 +31,7 @@ mod replay;
 mod restore;
 mod rights;
 mod rules;
+mod saved_copies;
 mod service_readers;
 pub mod settings;
 mod stable_map;
@@ -67,6 +69,7 @@ pub use command::{Command, Rebalance};
 pub use consumer::{Consumer, ConsumerState};
 pub use continuous::{ContinuousChange, ContinuousQuery, ContinuousStatus, ContinuousStatuses, MissedRange};
 pub use documents::{DocumentChange, Documents};
+pub use durability::RaisedDatabase;
 pub(crate) use format::Snapshot;
 pub use group::{Group, GroupKey, Owner, Pending, Place, ReportedOffset, Settled};
 pub use integrations::IntegrationChange;
@@ -88,6 +91,9 @@ pub use privileges::Privileges;
 pub use recover::LostVgroup;
 pub use restore::RestoreChanges;
 pub use rules::{CHAINS_BYTES_MAX, QueueChange, RootChain, RuleChange};
+pub use saved_copies::{
+    BlockCopies, CopiesAction, CopiesChange, DeletedRange, DroppedTable, SavedCopies, SavedCopy, Undo,
+};
 pub use stable_map::Stables;
 pub use streams::StreamChange;
 pub use sweep_token::SweepToken;
@@ -111,7 +117,7 @@ pub enum Event {
         intent: Option<u64>,
     },
     /// The catalog, the streams, the integrations, the queues and rule chains, the Kafka catalog, the documents, the
-    /// continuous queries, the dnodes or the placement changed.
+    /// continuous queries, the saved copies, the dnodes or the placement changed.
     Catalog,
     /// Users, their privileges, their tokens or the MQTT catalog changed.
     Users,
@@ -195,6 +201,7 @@ pub struct MnodeState {
     sweep_token: SweepToken,
     table_grants: grant_list::TableGrants,
     continuous: continuous::ContinuousQueries,
+    saved_copies: Arc<SavedCopies>,
 }
 
 impl Default for MnodeState {
@@ -227,6 +234,7 @@ impl Default for MnodeState {
             sweep_token: SweepToken::default(),
             table_grants: grant_list::TableGrants::default(),
             continuous: continuous::ContinuousQueries::default(),
+            saved_copies: Arc::default(),
         }
     }
 }
@@ -337,6 +345,7 @@ impl MnodeState {
             }
             Command::Stream { by, change } => self.check_stream(by, change),
             Command::Continuous { by, change } => self.check_continuous(by, change),
+            Command::SavedCopies(change) => self.check_saved_copies(change),
             Command::ClaimStream { id, from_epoch: epoch } | Command::CheckpointStream { id, epoch, .. } => {
                 self.running_stream(*id, *epoch).map(drop)
             }
@@ -429,6 +438,7 @@ impl MnodeState {
             Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
             Command::Continuous { by, change } => self.apply_continuous(by, change, time_ns),
             Command::StoreContinuousStatuses { statuses } => self.apply_continuous_statuses(statuses),
+            Command::SavedCopies(change) => self.apply_saved_copies(change),
             Command::ClaimStream { id, .. } => self.apply_claim_stream(*id),
             Command::CheckpointStream { id, progress, .. } => self.apply_checkpoint_stream(*id, progress),
             Command::CheckpointAlerts { offsets } => self.apply_checkpoint_alerts(offsets),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::integration::{Direction, StartOffset};
 use model::{ClusterLevel, DatabaseInfo, Epoch, Version, VgroupId};
 
-use super::{Cluster, IntentKind, MnodeState, ROOT, SweepToken};
+use super::{Cluster, IntentKind, MnodeState, ROOT, RaisedDatabase, SweepToken};
 
 /// The time of the restore that made this server. It is stored with the settings, but cannot be shown or set.
 const RESTORED_NS: &str = "restoredNs";
@@ -33,6 +33,8 @@ pub struct RestoreChanges {
     pub queues: Vec<String>,
     /// The databases that had several replicas.
     pub replicated_databases: Vec<String>,
+    /// The databases that had the durability of an earlier release's defaults.
+    pub raised_databases: Vec<RaisedDatabase>,
 }
 
 impl MnodeState {
@@ -69,7 +71,10 @@ impl MnodeState {
         // The restored checkpoints of the alerts can be older.
         self.alert_offsets.clear();
         let (outbound_chains, queues) = self.restore_rules(ends);
+        let raised_databases = self.databases_to_raise();
+        self.raise_durability(ClusterLevel::NEWEST);
         RestoreChanges {
+            raised_databases,
             integrations: self.disable_integrations(Direction::Sink, ends, now_ns),
             sources: self.disable_integrations(Direction::Source, ends, now_ns),
             outbound_chains,

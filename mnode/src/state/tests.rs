@@ -146,7 +146,7 @@ fn databases_and_their_codes() {
     assert_matches!(events[..], [Event::Unchanged]);
 
     let change = |changes| Command::AlterDatabase { by: by(), name: "d".into(), changes };
-    assert_eq!(db.fails(change(vec![DatabaseChange::WalLevel(1)])), Code::OptionsNotChanged);
+    assert_eq!(db.fails(change(vec![DatabaseChange::WalLevel(2)])), Code::OptionsNotChanged);
     db.run(change(vec![DatabaseChange::WalLevel(2), DatabaseChange::WalRetentionPeriodS(7)])).unwrap();
     assert_eq!(db.state.catalog().database("d").unwrap().info.options.wal.retention_period_s, 7);
     db.run(create_topic("t", TopicKind::Database)).unwrap();

@@ -49,7 +49,7 @@ def test_a_rollback_says_that_the_rows_remain(connection):
         with pytest.raises(errors.InFailedSqlTransaction):
             connection.execute("SELECT %s", [1])
         raise psycopg.Rollback
-    assert [notice.partition(":")[0] for notice in notices] == ["nothing was undone"]
+    assert [notice.partition(":")[0] for notice in notices] == ["writes were not undone"]
     assert one(connection, "SELECT count(*) FROM t") == 1
 
 

@@ -15,13 +15,10 @@ fn root(server: &Server) -> Client {
 
 /// M2
 #[test]
-fn acknowledged_messages_are_fsynced_and_survive_a_kill_at_wal_level_2() {
+fn acknowledged_messages_are_fsynced_and_survive_a_kill() {
     let mut server = start();
     assert_eq!(root(&server).publish("first", "creates the database"), Some(0));
-    server.sql(
-        "CREATE DATABASE d VGROUPS 1 WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; \
-         ALTER DATABASE _mqtt WAL_LEVEL 2 WAL_FSYNC_PERIOD 0; CREATE MQTT DEVICE 'a' TOKEN 'token-of-a' INTO d.s",
-    );
+    server.sql("CREATE DATABASE d VGROUPS 1; CREATE MQTT DEVICE 'a' TOKEN 'token-of-a' INTO d.s");
     let logged = "SELECT `payload` FROM _mqtt.messages WHERE `topic` = 'free' ORDER BY ts";
     for (version, login, topic, query) in [
         (V311, Login::token("token-of-a"), "v2/t", "SELECT CAST(n AS INT) FROM d.a ORDER BY ts"),

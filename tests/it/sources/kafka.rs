@@ -45,7 +45,8 @@ async fn every_committed_record_survives_a_power_loss() {
     kafka.send_readings(0..12);
     await_committed(&committed, 12).await;
 
-    // At WAL_LEVEL 1, only the source asks for a sync.
+    // At WAL_LEVEL 1, the source has to ask for the sync.
+    fixture.run("ALTER DATABASE d WAL_LEVEL 1").await;
     let syncs = |server: &Server| metric(server, "wal_fsync_duration_seconds_count");
     let before = syncs(&fixture.server);
     kafka.send_readings(12..60);

@@ -87,7 +87,8 @@ fn assert_answer(server: &Server, case: &str) {
     let stdout = String::from_utf8(output.stdout).unwrap();
     // Streams create this table once their rows expire.
     let is_compared = |line: &&str| !line.contains(r#""stable_name":"stream_horizons""#);
-    let recorded: Vec<_> = recorded.filter(is_compared).collect();
+    let recorded: Vec<_> = recorded.filter(is_compared).map(with_durable_defaults).collect();
+    let recorded: Vec<_> = recorded.iter().map(String::as_str).collect();
     let mut lines: Vec<_> = stdout.lines().filter(is_compared).collect();
     if let Some(statement) = args.last()
         && STATEMENTS_WITH_NEW_COLUMNS.iter().any(|start| statement.starts_with(start))
@@ -98,6 +99,11 @@ fn assert_answer(server: &Server, case: &str) {
     }
     lines.sort_unstable();
     assert_eq!(lines, recorded, "{args:?}");
+}
+
+/// A recorded `SHOW CREATE DATABASE` as it is at level 13. No fixture of that level has chosen an old default.
+fn with_durable_defaults(line: &str) -> String {
+    line.replace(" WAL_FSYNC_PERIOD 3000 ", " WAL_FSYNC_PERIOD 0 ").replace(" WAL_LEVEL 1 ", " WAL_LEVEL 2 ")
 }
 
 /// Whether the JSON object `new` is `old` with more members at its end.

@@ -6,6 +6,7 @@ use model::{Code, DatabaseInfo, Error, Origin, Precision, Result, TableUid, Vgro
 use raft::Proposal;
 use wal::{Kind, SchemaBlock};
 
+use super::request::Ack;
 use crate::record::{Fence, REPLICATED, RecordError};
 use crate::state::VnodeState;
 
@@ -79,11 +80,18 @@ pub(crate) struct Checked {
     pub(crate) flags: u8,
     pub(crate) body: bytes::Bytes,
     pub(crate) schemas: Vec<SchemaBlock>,
+    /// See [`Proposal::writers`].
+    pub(crate) writers: Option<u32>,
 }
 
 impl Checked {
     pub(crate) fn new(kind: Kind, body: Result<bytes::Bytes, RecordError>) -> Result<Self> {
-        Ok(Self { kind, flags: 0, body: body?, schemas: Vec::new() })
+        let writers = Some(u32::from(kind != Kind::Offset));
+        Ok(Self { kind, flags: 0, body: body?, schemas: Vec::new(), writers })
+    }
+
+    pub(crate) fn with_ack(self, ack: Ack) -> Self {
+        Self { writers: self.writers.filter(|_| ack == Ack::Durable), ..self }
     }
 
     /// Flags the record if it came from replication.
@@ -92,7 +100,8 @@ impl Checked {
     }
 
     pub(crate) fn proposal(self, time_ns: i64) -> Proposal {
-        Proposal { kind: self.kind, flags: self.flags, time_ns, body: self.body, schemas: self.schemas }
+        let Self { kind, flags, body, schemas, writers } = self;
+        Proposal { kind, flags, time_ns, body, schemas, writers }
     }
 }
 

@@ -76,8 +76,7 @@ pub(crate) fn owner_with_start(
 /// Validates a commit. Owners change only with nothing in flight, so the applied state has the current owner.
 /// Concurrent commits are ordered by their sequence numbers when they are applied.
 pub(crate) fn commit(state: &VnodeState, request: CommitRequest, is_idle: bool) -> Result<Option<Checked>> {
-    let CommitRequest { topic, group, consumer, epoch, offset, sequence, keep: _, snapshot: commit } =
-        request;
+    let CommitRequest { topic, group, consumer, epoch, offset, sequence, snapshot: commit, .. } = request;
     if let Some(commit) = commit {
         let has_snapshot =
             state.groups.get(topic, &group).is_some_and(|group_state| group_state.snapshot.is_some());

@@ -20,7 +20,7 @@ use super::resend::{self, IdsInFlight};
 use super::times::Assigner;
 use super::write::{self, ValidatedWrite};
 use super::{
-    Checked, Context, Overlay, RecordBuilder, ResolvedWrite, SchemaBlocks, TimesRequest, WriteRequest,
+    Ack, Checked, Context, Overlay, RecordBuilder, ResolvedWrite, SchemaBlocks, TimesRequest, WriteRequest,
 };
 use crate::flush_trigger::FlushTrigger;
 use crate::record::{OffsetRecord, WriteId};
@@ -95,6 +95,8 @@ struct Pipeline {
 struct WriteBatch {
     record: RecordBuilder,
     bytes: usize,
+    /// That of all its writes.
+    ack: Ack,
     /// Names of the child tables that these writes have added to the overlay.
     children: Vec<String>,
     replies: Vec<oneshot::Sender<Result<Version>>>,
@@ -122,8 +124,8 @@ pub(crate) enum AcceptedWrite {
     Single(Queued),
     /// Shares a record with other writes.
     Batched(oneshot::Receiver<Result<Version>>),
-    /// A resend of the write in the applied record of this version.
-    Applied(Version),
+    /// A resend of the write in the applied record of this version, and the fsync that it still waits for.
+    Applied(Version, Option<Pending>),
 }
 
 /// A queued record.
@@ -169,7 +171,8 @@ impl RecoveryState {
 impl AcceptedWrite {
     pub(crate) async fn outcome(self) -> Result<Version> {
         match self {
-            Self::Applied(version) => Ok(version),
+            Self::Applied(version, None) => Ok(version),
+            Self::Applied(version, Some(sync)) => sync.await.map(|_| version),
             Self::Single(queued) => queued.outcome().await,
             // The sender is dropped only when the runtime shuts down.
             Self::Batched(reply) => reply.await.unwrap_or_else(|_| Err(Error::of(Code::ShuttingDown))),
@@ -264,7 +267,10 @@ impl Proposer {
         };
         match (status, validated) {
             // An applied record is committed, so this answer needs no read barrier.
-            (WriteStatus::Applied(version), _) => Ok(AcceptedWrite::Applied(version)),
+            (WriteStatus::Applied(version), _) => {
+                let sync = (request.ack == Ack::Durable).then(|| self.group.acknowledged());
+                Ok(AcceptedWrite::Applied(version, sync))
+            }
             (WriteStatus::Forgotten, _) => Err(resend::forgotten(self.vgroup)),
             (_, Ok(validated)) => self.queue_write(pipeline, status, validated, request).await,
             (_, Err(error)) => {
@@ -300,7 +306,7 @@ impl Proposer {
         request: &WriteRequest,
     ) -> Result<AcceptedWrite> {
         let bytes = validated.bytes();
-        if bytes >= UNBATCHED_BYTES_MIN {
+        if bytes >= UNBATCHED_BYTES_MIN || request.ack != pipeline.batch.ack {
             // Flush before resolving: this write may use tables that the batch creates, and queueing the batch may
             // fail.
             pipeline = self.flush_batch(pipeline).await?;
@@ -339,8 +345,9 @@ impl Proposer {
         }
         let is_busy = pipeline.queued.saturating_sub(applied) >= RECORDS_IN_FLIGHT;
         if bytes >= UNBATCHED_BYTES_MIN || (!is_busy && pipeline.batch.record.is_empty()) {
-            return self.queue_single(pipeline, resolved).await.map(AcceptedWrite::Single);
+            return self.queue_single(pipeline, resolved, request.ack).await.map(AcceptedWrite::Single);
         }
+        pipeline.batch.ack = request.ack;
         let reply = self.add_to_batch(&mut pipeline, resolved, bytes);
         if pipeline.batch.bytes >= BATCH_BYTES_MAX {
             self.flush_batch(pipeline).await?;
@@ -348,7 +355,12 @@ impl Proposer {
         Ok(AcceptedWrite::Batched(reply))
     }
 
-    async fn queue_single(self: &Arc<Self>, pipeline: Guard, mut write: ResolvedWrite) -> Result<Queued> {
+    async fn queue_single(
+        self: &Arc<Self>,
+        pipeline: Guard,
+        mut write: ResolvedWrite,
+        ack: Ack,
+    ) -> Result<Queued> {
         let children = std::mem::take(&mut write.children);
         let mut record = RecordBuilder::default();
         record.add(write);
@@ -360,7 +372,7 @@ impl Proposer {
             }
             queued
         };
-        self.queue(pipeline, record.checked(first_row)?, queued).await?.1
+        self.queue(pipeline, record.checked(first_row)?.with_ack(ack), queued).await?.1
     }
 
     /// Adds a write to the batch. The first write of a batch spawns the task that flushes it.
@@ -404,7 +416,8 @@ impl Proposer {
         if pipeline.batch.record.is_empty() {
             return Ok(pipeline);
         }
-        let WriteBatch { record, children, replies, .. } = pipeline.batch.take();
+        let WriteBatch { record, children, replies, ack, .. } = pipeline.batch.take();
+        let writers = Some(u32::try_from(replies.len()).unwrap_or(u32::MAX));
         let (first_row, rows) = (pipeline.next_row, record.rows());
         let on_queued = move |pipeline: &mut Pipeline, queued: Result<Queued>| match queued {
             Ok(queued) => {
@@ -421,7 +434,7 @@ impl Proposer {
                 WriteBatch { replies, ..WriteBatch::default() }.reject(&error);
             }
         };
-        match record.checked(first_row) {
+        match record.checked(first_row).map(|checked| Checked { writers, ..checked }.with_ack(ack)) {
             Ok(checked) => self.queue(pipeline, checked, on_queued).await.map(|(pipeline, ())| pipeline),
             Err(error) => {
                 on_queued(&mut pipeline, Err(error));
@@ -548,6 +561,15 @@ impl Proposer {
         let version = self.exclusive(check).await?;
         self.sync().await?;
         Ok(version)
+    }
+
+    /// Call this before a request succeeds without a record of its own. The record that has made it needless may not be
+    /// durable yet.
+    pub(crate) async fn acknowledge_unchanged(&self, ack: Ack) -> Result<()> {
+        match ack {
+            Ack::Durable => self.group.acknowledged().await.map(drop),
+            Ack::Applied => Ok(()),
+        }
     }
 
     /// Makes every applied record durable.

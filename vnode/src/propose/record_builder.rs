@@ -70,7 +70,7 @@ impl RecordBuilder {
         self.schemas.dedup_by_key(|schema| schema.key);
         let blocks = self.blocks.into_iter().map(BlockBuilder::finish).collect::<Result<_>>()?;
         let body = DataRecord { first_row: Some(first_row), writes: self.writes, blocks }.encode()?;
-        Ok(Checked { kind: Kind::Data, flags: 0, body, schemas: self.schemas })
+        Ok(Checked { kind: Kind::Data, flags: 0, body, schemas: self.schemas, writers: Some(1) })
     }
 }
 

@@ -10,10 +10,35 @@ use model::{
 use proto::write::WriteBlock;
 use query::source::TimeRange;
 use serde::{Deserialize, Serialize};
-use stored_types::pb::vnode as pb;
+use stored_types::pb::{calls, vnode as pb};
 use stored_types::{HasMessage, Protobuf, message};
 
 use crate::record::{Fence, SchemaChange, TopicDefinition};
+
+/// When a change is answered. With other replicas, both wait until a majority has fsynced it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ack {
+    /// Once it is as durable as `WAL_LEVEL` requires.
+    #[default]
+    Durable,
+    /// Once it is applied. It is fsynced within a second, or when a [`SyncRequest`] asks for it.
+    Applied,
+}
+
+/// Asks for the fsync of changes that were answered with [`Ack::Applied`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SyncRequest {
+    /// None of them has a lower version.
+    pub since: Version,
+    /// How many clients wait. The next fsync briefly waits for their next changes.
+    pub writers: u32,
+}
+
+message!(SyncRequest = calls::SyncRequest { since, writers });
+
+impl HasMessage for SyncRequest {
+    type Message = calls::SyncRequest;
+}
 
 /// Rows of one request. All of them are written, or none.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +60,8 @@ pub struct WriteRequest {
     /// The ascending indexes of the blocks whose timestamps the server has generated. The leader moves each behind the
     /// last generated timestamp of its table.
     pub generated: Vec<usize>,
+    /// With [`Ack::Applied`], the write is ordered only behind those that have been answered.
+    pub ack: Ack,
 }
 
 impl WriteRequest {
@@ -312,6 +339,9 @@ pub struct DeleteRequest {
     pub origin: Origin,
     /// Set if a stream deletes.
     pub fence: Option<Fence>,
+    /// Another node learns this from the kind of call.
+    #[serde(skip)]
+    pub ack: Ack,
 }
 
 /// The tables of a DELETE.
@@ -439,6 +469,9 @@ pub struct CommitRequest {
     pub keep: bool,
     /// For a group in snapshot mode.
     pub snapshot: Option<SnapshotCommit>,
+    /// Another node learns this from the kind of call.
+    #[serde(skip)]
+    pub ack: Ack,
 }
 
 /// The longest [`RowCommit::metadata`].

@@ -184,7 +184,13 @@ async fn run(seed: u64) {
                 let range = TimeRange { first, last_inclusive: first + 10 };
                 let target = DeleteTarget::Table(table.into());
                 vnode
-                    .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
+                    .delete(DeleteRequest {
+                        target,
+                        range,
+                        origin: Origin::Client,
+                        fence: None,
+                        ack: crate::Ack::Durable,
+                    })
                     .await
                     .unwrap();
             }

@@ -228,6 +228,7 @@ async fn delete_counts_what_was_there() {
         range: TimeRange { first: START_MS + first, last_inclusive: START_MS + last },
         origin: Origin::Client,
         fence: None,
+        ack: crate::Ack::Durable,
     };
     let outcome = vnode.delete(delete(DeleteTarget::Table("a".into()), 2, 99)).await.unwrap();
     assert_eq!(outcome.affected_rows, 2);

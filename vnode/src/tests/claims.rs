@@ -35,7 +35,16 @@ async fn a_watched_table_is_dropped_only_if_nobody_has_changed_it() {
     claim(&vnode, ClaimMode::Watch).await;
     let range = TimeRange { first: START_MS, last_inclusive: START_MS + 9 };
     let target = DeleteTarget::Stable(METER);
-    vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+    vnode
+        .delete(DeleteRequest {
+            target,
+            range,
+            origin: Origin::Client,
+            fence: None,
+            ack: crate::Ack::Durable,
+        })
+        .await
+        .unwrap();
     assert_eq!(drop_claimed(&vnode).await, Some(Code::StreamFenced));
 
     claim(&vnode, ClaimMode::Watch).await;

@@ -28,7 +28,16 @@ async fn merged_files_are_what_a_restart_finds() {
     }
     let target = DeleteTarget::Table("a".into());
     let range = TimeRange { first: START_MS + 1, last_inclusive: START_MS + 1 };
-    vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+    vnode
+        .delete(DeleteRequest {
+            target,
+            range,
+            origin: Origin::Client,
+            fence: None,
+            ack: crate::Ack::Durable,
+        })
+        .await
+        .unwrap();
     let progress = Arc::new(CompactionProgress::default());
     vnode.compact(TimeRange::ALL, &progress).await.unwrap();
     assert_eq!((progress.percent(), progress.buckets()), (100, (1, 1)));

@@ -460,6 +460,7 @@ async fn a_delete_also_removes_hidden_rows() {
         range: TimeRange::ALL,
         origin: Origin::Client,
         fence: None,
+        ack: crate::Ack::Durable,
     };
     assert_eq!(stored.vnode.delete(request).await.unwrap().affected_rows, 1);
     stored.clock.advance_ns(-80 * DAY_NS);

@@ -13,6 +13,7 @@ fn commit(consumer: ConsumerId, epoch: u64, sequence: u64, offset: u64) -> Commi
         sequence,
         keep: false,
         snapshot: None,
+        ack: crate::Ack::Durable,
     }
 }
 

@@ -107,6 +107,7 @@ impl World {
                 sequence,
                 keep: false,
                 snapshot: None,
+                ack: crate::Ack::Durable,
             };
             self.vnode.commit(commit).await.unwrap();
         }

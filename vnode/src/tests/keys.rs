@@ -52,8 +52,13 @@ async fn rows_of_one_instant_stay_apart_through_crash_flush_and_delete() {
     drop(reader);
 
     let range = TimeRange { first: START_MS + 1, last_inclusive: START_MS + 1 };
-    let request =
-        DeleteRequest { target: DeleteTarget::Stable(METER), range, origin: Origin::Client, fence: None };
+    let request = DeleteRequest {
+        target: DeleteTarget::Stable(METER),
+        range,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    };
     assert_eq!(vnode.delete(request).await.unwrap().affected_rows, 5, "all keys of an instant");
     assert_eq!(scan(&vnode).await, [row("a", 2, 5)]);
     vnode.flush().await.unwrap();

@@ -111,6 +111,7 @@ pub(super) async fn commit(vnode: &Vnode, group: &str, sequence: u64, offset: Ve
         sequence,
         keep: false,
         snapshot: None,
+        ack: crate::Ack::Durable,
     };
     vnode.commit(commit).await.unwrap();
 }

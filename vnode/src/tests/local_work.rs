@@ -37,7 +37,16 @@ async fn move_with_noise(vnode: &Arc<Vnode>) {
 
 async fn delete(vnode: &Arc<Vnode>, target: DeleteTarget, first: i64, count: i64) {
     let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + first + count - 1 };
-    vnode.delete(DeleteRequest { target, range, origin: Origin::Client, fence: None }).await.unwrap();
+    vnode
+        .delete(DeleteRequest {
+            target,
+            range,
+            origin: Origin::Client,
+            fence: None,
+            ack: crate::Ack::Durable,
+        })
+        .await
+        .unwrap();
 }
 
 /// The rows of a query, and whether it has downloaded anything. It starts with empty caches.

@@ -88,11 +88,13 @@ pub(super) const ME: ConsumerId = ConsumerId(11);
 /// Table, tick after the start, v.
 pub(super) type Row = (String, i64, Option<i32>);
 
+/// Its rows stay unsynced for longer than a test runs, so that a power loss can take them.
 pub(super) fn database(vgroups: u32) -> DatabaseInfo {
+    let wal = model::WalOptions { fsync_period_ms: 180_000, ..model::WalOptions::default() };
     DatabaseInfo {
         id: DatabaseId(1),
         name: "plant".into(),
-        options: DatabaseOptions::default(),
+        options: DatabaseOptions { wal, ..DatabaseOptions::default() },
         vgroups: (2..2 + vgroups).map(VgroupId).collect(),
         create_time_ns: START_NS,
         splits: model::Splits::default(),

@@ -60,7 +60,13 @@ async fn run(seed: u64) {
                 let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + first + 5 };
                 let target = DeleteTarget::Table(table.into());
                 let outcome = vnode
-                    .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
+                    .delete(DeleteRequest {
+                        target,
+                        range,
+                        origin: Origin::Client,
+                        fence: None,
+                        ack: crate::Ack::Durable,
+                    })
                     .await
                     .unwrap();
                 let before = expected.rows.len();

@@ -1,4 +1,4 @@
-//! Power loss at WAL_LEVEL 1: the disk keeps what was fsynced, and any part of the rest.
+//! Power loss without an fsync before the answer: the disk keeps what was fsynced, and any part of the rest.
 
 use model::Version;
 use wal_sim::{Op, SimDisk, SimFault};

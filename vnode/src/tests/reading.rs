@@ -112,6 +112,7 @@ async fn events_are_written_as_captured() {
             range,
             origin: Origin::Client,
             fence: None,
+            ack: crate::Ack::Durable,
         })
         .await
         .unwrap();
@@ -185,6 +186,7 @@ async fn only_meta_shows_tables_that_writes_make_once_and_no_rows() {
             range,
             origin: Origin::Client,
             fence: None,
+            ack: crate::Ack::Durable,
         })
         .await
         .unwrap();
@@ -327,7 +329,10 @@ async fn replicated_events_can_be_left_out() {
         vnode.define(TableDdl::Create(vec![child(name)]), origin).await.unwrap();
         vnode.define(TableDdl::Alter { name: name.into(), change: set() }, origin).await.unwrap();
         let target = DeleteTarget::Table(name.into());
-        vnode.delete(DeleteRequest { target, range, origin, fence: None }).await.unwrap();
+        vnode
+            .delete(DeleteRequest { target, range, origin, fence: None, ack: crate::Ack::Durable })
+            .await
+            .unwrap();
         let drop = DropTable { name: name.into(), if_exists: false };
         vnode.define(TableDdl::Drop(vec![drop]), origin).await.unwrap();
     }

@@ -38,7 +38,13 @@ async fn snapshots_digests_and_deletes_report_a_fault_and_continue_after_it() {
     let request = SubscribeRequest { options, ..request(OffsetReset::Earliest) };
     let delete = || {
         let target = DeleteTarget::Stable(METER);
-        vnode.delete(DeleteRequest { target, range: TimeRange::ALL, origin: Origin::Client, fence: None })
+        vnode.delete(DeleteRequest {
+            target,
+            range: TimeRange::ALL,
+            origin: Origin::Client,
+            fence: None,
+            ack: crate::Ack::Durable,
+        })
     };
 
     objects.set_fault(Some(StoreFault::Fail));

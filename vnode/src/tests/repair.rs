@@ -28,8 +28,13 @@ fn key_of(age: i64) -> BucketKey {
 
 async fn delete(vnode: &Vnode, first: i64, last: i64) {
     let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
-    let request =
-        DeleteRequest { target: DeleteTarget::Stable(METER), range, origin: Origin::Client, fence: None };
+    let request = DeleteRequest {
+        target: DeleteTarget::Stable(METER),
+        range,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    };
     vnode.delete(request).await.unwrap();
 }
 

@@ -17,6 +17,7 @@ fn commit(offset: Version, sequence: u64) -> CommitRequest {
         sequence,
         keep: false,
         snapshot: None,
+        ack: crate::Ack::Durable,
     }
 }
 

@@ -19,7 +19,13 @@ async fn insert(vnode: &Arc<Vnode>, tick: i64) {
 
 async fn delete(vnode: &Vnode, attempt: ChangeAttempt) -> Result<DeleteOutcome> {
     let target = DeleteTarget::Table("a".into());
-    let request = DeleteRequest { target, range: TimeRange::ALL, origin: Origin::Client, fence: None };
+    let request = DeleteRequest {
+        target,
+        range: TimeRange::ALL,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    };
     vnode.delete_once(attempt, request).await
 }
 

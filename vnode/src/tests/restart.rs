@@ -79,6 +79,7 @@ async fn a_lost_checkpoint_is_rebuilt_from_a_whole_log() {
         sequence: 1,
         keep: false,
         snapshot: None,
+        ack: crate::Ack::Durable,
     };
     vnode.commit(commit).await.unwrap();
     vnode.write(rows(&[("a", 1, 1)], Some(1))).await.unwrap();

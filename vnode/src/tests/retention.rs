@@ -85,6 +85,7 @@ impl Timed {
             sequence,
             keep,
             snapshot: None,
+            ack: crate::Ack::Durable,
         };
         self.vnode.commit(commit).await.unwrap();
     }
@@ -353,6 +354,7 @@ async fn groups_get_what_is_left_and_are_told_of_the_rest() {
             sequence: 1,
             keep: false,
             snapshot: None,
+            ack: crate::Ack::Durable,
         };
         log.vnode.commit(commit).await.unwrap();
     }

@@ -199,6 +199,7 @@ async fn a_partly_read_snapshot_has_no_row_and_its_hold_ends_at_the_last_row() {
         sequence,
         keep: false,
         snapshot: Some(step),
+        ack: crate::Ack::Durable,
     };
     vnode.commit(step(1, Version::ZERO, SnapshotCommit::Begin)).await.unwrap();
     assert_eq!(resumes_at(&vnode).await, None);

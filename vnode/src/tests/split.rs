@@ -88,7 +88,13 @@ fn name_in(child: VgroupId, prefix: &str) -> String {
 
 fn delete(table: &str, first: i64, last: i64) -> DeleteRequest {
     let range = TimeRange { first: START_MS + first, last_inclusive: START_MS + last };
-    DeleteRequest { target: DeleteTarget::Table(table.into()), range, origin: Origin::Client, fence: None }
+    DeleteRequest {
+        target: DeleteTarget::Table(table.into()),
+        range,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    }
 }
 
 async fn commit(vnode: &Vnode, offset: Version, sequence: u64, keep: bool) {
@@ -103,6 +109,7 @@ async fn commit(vnode: &Vnode, offset: Version, sequence: u64, keep: bool) {
             sequence,
             keep,
             snapshot: None,
+            ack: crate::Ack::Durable,
         })
         .await
         .unwrap();
@@ -591,6 +598,7 @@ async fn a_child_forgets_a_group_only_if_it_had_not_committed_in_the_parent() {
                 sequence: 1,
                 keep: false,
                 snapshot: None,
+                ack: crate::Ack::Durable,
             };
             node.vnodes[&PARENT].commit(commit).await.unwrap();
         }

@@ -19,7 +19,7 @@ fn ticks(first: i64, last: i64) -> TimeRange {
 }
 
 fn delete(target: DeleteTarget, fence: Option<Fence>) -> DeleteRequest {
-    DeleteRequest { target, range: ticks(0, 20), origin: Origin::Client, fence }
+    DeleteRequest { target, range: ticks(0, 20), origin: Origin::Client, fence, ack: crate::Ack::Durable }
 }
 
 #[tokio::test]

@@ -355,7 +355,13 @@ async fn a_snapshot_and_the_count_of_a_delete_leave_out_what_each_keep_hides() {
     }
     assert_eq!(found, 5);
     let target = DeleteTarget::Stable(METER);
-    let delete = DeleteRequest { target, range: TimeRange::ALL, origin: Origin::Client, fence: None };
+    let delete = DeleteRequest {
+        target,
+        range: TimeRange::ALL,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    };
     assert_eq!(world.vnode.delete(delete).await.unwrap().affected_rows, 5);
     world.vnode.close().await.unwrap();
 }

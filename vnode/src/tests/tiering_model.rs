@@ -77,7 +77,13 @@ impl World {
                 let target =
                     if is_of_one { DeleteTarget::Table(table.into()) } else { DeleteTarget::Stable(METER) };
                 vnode
-                    .delete(DeleteRequest { target, range, origin: Origin::Client, fence: None })
+                    .delete(DeleteRequest {
+                        target,
+                        range,
+                        origin: Origin::Client,
+                        fence: None,
+                        ack: crate::Ack::Durable,
+                    })
                     .await
                     .unwrap();
                 self.rows.retain(|(name, tick), _| {

@@ -51,7 +51,8 @@ use crate::holds::Holds;
 use crate::options::{VnodeOptions, WalHold};
 use crate::power_loss::PowerLoss;
 use crate::propose::{
-    self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, TimesRequest, WriteOutcome, WriteRequest,
+    self, AcceptedWrite, CommitRequest, Proposer, SnapshotCommit, SyncRequest, TimesRequest, WriteOutcome,
+    WriteRequest,
 };
 use crate::record::{SnapshotCursor, WriteId};
 use crate::replica::{Replica, Services};
@@ -71,12 +72,11 @@ fn find_power_loss(
     vgroup: VgroupId,
     log: &wal::WalReader,
     next: Version,
-    options: &model::WalOptions,
     served: &ServedRows,
     opened_ns: i64,
 ) -> Option<PowerLoss> {
-    let is_always_synced = options.level == 2 && options.fsync_period_ms == 0;
-    let padding = log.padding_at(next.max(log.first_version())).filter(|_| !is_always_synced)?;
+    // At every WAL level, streams read rows before their fsync.
+    let padding = log.padding_at(next.max(log.first_version()))?;
     // Without a page cache id, no power loss is assumed. Most unclean stops are crashes of the process alone, and making
     // streams recompute would add the rows that they had ignored.
     if served.lacks_cache_id() {
@@ -163,7 +163,7 @@ impl Vnode {
             }
             state.write().checks.enable();
             let new_loss =
-                find_power_loss(options.vgroup, &group.log(), report.next, &wal, &served, clock.now_ns());
+                find_power_loss(options.vgroup, &group.log(), report.next, &served, clock.now_ns());
             let group = Arc::new(group);
             let (database, vgroup) = (options.database, options.vgroup);
             let flush_trigger = Arc::clone(&state.read().flush_trigger);
@@ -349,7 +349,7 @@ impl Vnode {
     #[inline(never)]
     pub fn commit(&self, request: CommitRequest) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let CommitRequest { offset, keep, .. } = request;
+            let CommitRequest { offset, keep, ack, .. } = request;
             if request.snapshot == Some(SnapshotCommit::Begin) {
                 let begin = |state: &VnodeState, _: &propose::Context, _: &mut propose::Overlay| {
                     propose::control::commit(state, request, true)
@@ -361,14 +361,33 @@ impl Vnode {
                 return Ok(());
             }
             let commit = |state: &VnodeState, _: &propose::Context, is_idle| {
-                propose::control::commit(state, request, is_idle)
+                Ok(propose::control::commit(state, request, is_idle)?.map(|checked| checked.with_ack(ack)))
             };
-            let committed = self.replica.proposer.pipelined(commit).await?;
             // A late retry must not move the keep version.
-            if keep && committed.is_some() {
+            if self.replica.proposer.pipelined(commit).await?.is_none() {
+                return self.replica.proposer.acknowledge_unchanged(ack).await;
+            }
+            if keep {
                 self.maintenance.keep_from(offset);
             }
             Ok(())
+        })
+    }
+
+    /// Makes every applied change durable, at every WAL level. Returns false if some from `request.since` on may be lost,
+    /// because the vgroup has had an unclean stop since. A clean stop and a change of leader sync everything first.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`](model::Code::NotLeader); WAL errors.
+    #[inline(never)]
+    pub fn sync(&self, request: SyncRequest) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let group = &self.replica.group;
+            // On a full disk, the padding may not be written yet.
+            group.make_writable().await?;
+            self.read_barrier().await?;
+            let end = group.durable(request.writers).await?.next();
+            Ok(group.log().count_records(request.since..end) == end.0.saturating_sub(request.since.0))
         })
     }
 

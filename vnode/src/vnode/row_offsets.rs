@@ -46,7 +46,9 @@ impl Vnode {
             let commit = |state: &VnodeState, _: &propose::Context, is_idle| {
                 propose::control::commit_row(state, request, offset, is_idle)
             };
-            self.replica.proposer.pipelined(commit).await?;
+            if self.replica.proposer.pipelined(commit).await?.is_none() {
+                self.replica.proposer.acknowledge_unchanged(propose::Ack::Durable).await?;
+            }
             Ok(self.offsets(topic, &group).committed.unwrap_or(offset))
         })
     }

@@ -9,8 +9,8 @@ use query::source::TimeRange;
 use super::Vnode;
 use crate::blocking::blocking;
 use crate::propose::{
-    self, Answer, Checked, Context, DeleteOutcome, DeletePlan, DeleteRequest, DeleteTarget, Once, Overlay,
-    TableDdl,
+    self, Ack, Answer, Checked, Context, DeleteOutcome, DeletePlan, DeleteRequest, DeleteTarget, Once,
+    Overlay, TableDdl,
 };
 use crate::record::{ChangeAttempt, OffsetRecord};
 use crate::state::VnodeState;
@@ -86,7 +86,7 @@ impl Vnode {
     }
 
     async fn propose_ddl(&self, mut once: Once, ddl: TableDdl, origin: Origin) -> Result<Option<Version>> {
-        let must_sync = ddl.defines_columns();
+        let (must_sync, is_claim) = (ddl.defines_columns(), matches!(ddl, TableDdl::Claim { .. }));
         // An error waits for the check of the id, as for a DELETE.
         let types = self.check_table(&ddl).await;
         let hiding_ns = self.replica.clock.hiding_now_ns();
@@ -108,6 +108,8 @@ impl Vnode {
         let mut proposed = proposer.exclusive_all(check).await;
         if must_sync && let Ok(version) = proposed {
             proposed = proposer.sync().await.map(|()| version);
+        } else if !is_claim && matches!(proposed, Ok(None)) {
+            proposed = proposer.acknowledge_unchanged(Ack::Durable).await.map(|()| None);
         }
         once.answer(proposed).map(|answer| answer.version)
     }
@@ -120,7 +122,8 @@ impl Vnode {
     }
 
     async fn propose_delete(&self, once: &mut Once, request: DeleteRequest) -> Result<Option<Version>> {
-        let (DeleteRequest { target, range, origin, fence }, proposer) = (request, &self.replica.proposer);
+        let (DeleteRequest { target, range, origin, fence, ack }, proposer) =
+            (request, &self.replica.proposer);
         self.read_barrier().await?;
         let context = proposer.context(self.serving_term()?);
         let named = match &target {
@@ -151,13 +154,17 @@ impl Vnode {
                 proposer.claims.lock().admit_delete(context, |name| plan.covers(state, name))?;
                 plan.checked(found.range.unwrap_or(range), origin)
             });
-            once.record(state, context, checked, rows)
+            once.record(state, context, checked, rows).map(|record| record.map(|it| it.with_ack(ack)))
         };
-        if is_resend {
-            proposer.exclusive(|state, context, _| check(state, context)).await
+        let version = if is_resend {
+            proposer.exclusive(|state, context, _| check(state, context)).await?
         } else {
-            proposer.pipelined(|state, context, _| check(state, context)).await
+            proposer.pipelined(|state, context, _| check(state, context)).await?
+        };
+        if version.is_none() {
+            proposer.acknowledge_unchanged(ack).await?;
         }
+        Ok(version)
     }
 
     /// Lets streams keep the results of the hidden rows that a DELETE of `time` removes.

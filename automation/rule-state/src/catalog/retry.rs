@@ -110,7 +110,7 @@ impl RuleState {
     /// Otherwise a power loss could remove the messages, and keep the removal of their letters.
     async fn sync_log(&self, queue: &Queue) -> Result<()> {
         let (_, log) = self.logs.ensure_queue_log(&queue.name).await?;
-        self.writer.sync(log.database).await.map(drop)
+        self.engine.sync_database(log.database).await.map(drop)
     }
 
     /// The text of a letter does not say at which node its message goes on, but the log still has the original. Returns

@@ -104,7 +104,7 @@ async fn a_view_neither_takes_nor_drops_what_is_not_its_own() {
         assert_eq!(error.code(), Code::StreamNotExist, "{verb}");
     }
     let cx = f.engine.context(Some("d".into()), Zone::UTC);
-    let mut block = engine::BlockDrops::default();
+    let mut block = engine::TransactionBlock::default();
     let in_block = f.engine.admit_to_block(&f.root, &cx, &mut block, "DROP MATERIALIZED VIEW daily").await;
     assert_eq!(in_block.err().map(|error| error.code()), Some(Code::NotSupported));
 

@@ -103,6 +103,7 @@ impl MnodeClient for LocalMnode {
                 Change::Kafka(change) => mnode.change_kafka(by, change).await,
                 Change::Document(change) => mnode.change_document(by, change).await,
                 Change::Continuous(change) => mnode.change_continuous(by, change.0).await,
+                Change::SavedCopies(change) => mnode.change_saved_copies(change.0).await,
             }
         })
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use model::tag_digest::DigestRequest;
 use model::{
     Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
@@ -21,7 +21,7 @@ use vnode::subscribe::{
 };
 use vnode::{
     Backlog, BacklogRequest, CommitRequest, DeleteOutcome, DeleteRequest, Direction, Fence, GroupOffsets,
-    Migrated, RowCommit, RowOffset, TableDdl, Vnode, WriteId, WriteRequest,
+    Migrated, RowCommit, RowOffset, SyncRequest, TableDdl, Vnode, WriteId, WriteRequest,
 };
 
 use super::backup_pins::BackupPins;
@@ -110,6 +110,10 @@ impl VnodeClient for LocalVnode {
             self.admit(&request).await?;
             self.metered(self.0.begin_write(request).await)
         })
+    }
+
+    fn sync(&self, request: SyncRequest) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { self.0.sync(request).await.inspect_err(|error| self.1.record_error(error)) })
     }
 
     fn define(&self, ddl: TableDdl, origin: Origin) -> BoxFuture<'_, Result<()>> {
@@ -208,11 +212,11 @@ impl VnodeClient for LocalVnode {
 
     fn commit(&self, commits: Vec<CommitRequest>) -> BoxFuture<'_, Result<Vec<Result<()>>>> {
         Box::pin(async move {
-            let (vnode, mut results) = (self.writable()?, Vec::with_capacity(commits.len()));
-            for commit in commits {
-                results.push(unless_deposed(vnode.commit(commit).await)?);
-            }
-            Ok(results)
+            let vnode = self.writable()?;
+            // Together, so that they share an fsync. The proposer's lock admits them in this order.
+            let results =
+                join_all(Vec::from_iter(commits.into_iter().map(|commit| vnode.commit(commit)))).await;
+            results.into_iter().map(unless_deposed).collect()
         })
     }
 

@@ -23,7 +23,14 @@ impl RestoreReport {
         vgroups: usize,
         has_groups: bool,
     ) -> Self {
-        let RestoreChanges { integrations, sources, outbound_chains, queues, replicated_databases } = changes;
+        let RestoreChanges {
+            integrations,
+            sources,
+            outbound_chains,
+            queues,
+            replicated_databases,
+            raised_databases,
+        } = changes;
         let mut notes = Vec::new();
         for name in integrations {
             notes.push(format!(
@@ -51,6 +58,7 @@ impl RestoreReport {
                 "database {name} has one replica; in a cluster of three nodes, run: {statement}"
             ));
         }
+        notes.extend(raised_databases.iter().map(ToString::to_string));
         for stream in metadata.streams() {
             notes.push(format!("stream {} recomputes its results from the restored rows", stream.name));
         }

@@ -10,8 +10,8 @@ use wal::{Kind, Retention, Version};
 use wal_sim::SimDisk;
 
 use super::cluster::{Cluster, pass, until};
-use super::support::{Bench, data};
-use crate::{ComparedClock, Fsync, Proposal, RestoreSource, RestoredLog, Until};
+use super::support::{Bench, LONG, data};
+use crate::{ComparedClock, Proposal, RestoreSource, RestoredLog, Until};
 
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3_600 * SECOND;
@@ -139,7 +139,7 @@ async fn a_follower_copies_falling_times_from_one_message() -> Result<()> {
 
 #[tokio::test]
 async fn nothing_is_deleted_by_age_while_the_clock_is_in_doubt() -> Result<()> {
-    let bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), Fsync::Never);
+    let bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), LONG);
     let (group, _) = bench.open().await?;
     group.propose(data("x")).await?;
     group.roll().await?;
@@ -155,7 +155,7 @@ async fn nothing_is_deleted_by_age_while_the_clock_is_in_doubt() -> Result<()> {
 
 /// Writes a record after each move of the clock, and returns how many a restore to `until_ns` keeps.
 async fn restored(moves_ns: &[i64], until_ns: i64) -> Result<u64> {
-    let bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), Fsync::Never);
+    let bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), LONG);
     let (group, _) = bench.open().await?;
     let Version(first) = group.log().next_version();
     for by_ns in moves_ns {

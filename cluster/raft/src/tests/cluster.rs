@@ -98,6 +98,7 @@ impl Cluster {
         };
         let nodes = (1..=count).map(node).collect();
         let mut options = GroupOptions::new(GROUP, DIR);
+        options.fsync = super::support::LONG;
         options.wal =
             wal::Options { segment_bytes_max: 4_000, reserved_versions: 8, filler_bytes: 0, ..options.wal };
         Self { nodes, links, options }

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use wal::{Kind, Version};
 use wal_sim::{Op, SimDisk, SimFault};
 
-use super::support::{Bench, Seen, data};
+use super::support::{Bench, LONG, Seen, data};
 use crate::{Checkpoint, Fsync, Group};
 
 fn bench(disk: &SimDisk, fsync: Fsync) -> Bench {
@@ -71,7 +71,7 @@ impl Model {
 #[tokio::test]
 async fn the_machine_ends_at_any_moment() -> Result<()> {
     for seed in 0..150 {
-        let fsync = if seed % 2 == 0 { Fsync::BeforeAck } else { Fsync::Never };
+        let fsync = if seed % 2 == 0 { Fsync::BeforeAck } else { LONG };
         let mut chance = ChaCha8Rng::seed_from_u64(seed);
         let disk = SimDisk::new();
         let bench = bench(&disk, fsync);
@@ -136,7 +136,7 @@ async fn any_call_of_the_disk_fails_once() -> Result<()> {
 #[tokio::test]
 async fn a_full_disk_refuses_until_there_is_room() -> Result<()> {
     let disk = SimDisk::new();
-    let bench = bench(&disk, Fsync::Never);
+    let bench = bench(&disk, LONG);
     let (group, state) = bench.open().await?;
     let mut accepted = 0;
     for round in 0..3 {

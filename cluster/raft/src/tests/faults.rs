@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use model::{Code, Result};
 
 use super::disk::{Faults, FaultyDisk};
-use super::support::{Bench, data};
+use super::support::{Bench, LONG, data};
 use crate::Fsync;
 
 fn bench(dir: &Path, fsync: Fsync) -> (Bench, Arc<Faults>) {
@@ -20,7 +20,7 @@ fn bench(dir: &Path, fsync: Fsync) -> (Bench, Arc<Faults>) {
 #[tokio::test]
 async fn a_full_disk_fails_one_proposal_and_nothing_else() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let (bench, faults) = bench(dir.path(), Fsync::Never);
+    let (bench, faults) = bench(dir.path(), LONG);
     let (group, state) = bench.open().await?;
     group.propose(data("before")).await?;
     faults.reserves.store(1, Ordering::SeqCst);
@@ -37,7 +37,7 @@ async fn a_full_disk_fails_one_proposal_and_nothing_else() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_write_is_mended_by_the_next_proposal() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let (bench, faults) = bench(dir.path(), Fsync::Never);
+    let (bench, faults) = bench(dir.path(), LONG);
     let (group, state) = bench.open().await?;
     let acknowledged = group.propose(data("before")).await?;
     faults.writes.store(1, Ordering::SeqCst);
@@ -58,7 +58,7 @@ async fn a_failed_write_is_mended_by_the_next_proposal() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn while_the_fault_lasts_every_proposal_fails_and_the_first_after_it_works() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let (bench, faults) = bench(dir.path(), Fsync::Never);
+    let (bench, faults) = bench(dir.path(), LONG);
     let (group, state) = bench.open().await?;
     faults.writes.store(i64::MAX, Ordering::SeqCst);
     for _ in 0..5 {
@@ -74,7 +74,7 @@ async fn while_the_fault_lasts_every_proposal_fails_and_the_first_after_it_works
 /// Many proposers run into the fault at once. Whatever was acknowledged is there, in order, also after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_records_survive_faults_among_many_proposers() -> Result<()> {
-    for (fsync, kind) in [(Fsync::Never, "write"), (Fsync::BeforeAck, "write"), (Fsync::BeforeAck, "sync")] {
+    for (fsync, kind) in [(LONG, "write"), (Fsync::BeforeAck, "write"), (Fsync::BeforeAck, "sync")] {
         let dir = tempfile::tempdir().unwrap();
         let (bench, faults) = bench(dir.path(), fsync);
         let (group, state) = bench.open().await?;
@@ -142,7 +142,7 @@ async fn a_failed_fsync_fails_those_who_wait_for_it() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vote_that_cannot_be_stored_leaves_the_group_read_only_and_the_next_proposal_leads() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let (bench, faults) = bench(dir.path(), Fsync::Never);
+    let (bench, faults) = bench(dir.path(), LONG);
     let (group, _) = bench.open().await?;
     group.propose(data("before")).await?;
     group.close().await?;
@@ -160,7 +160,7 @@ async fn a_vote_that_cannot_be_stored_leaves_the_group_read_only_and_the_next_pr
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_segment_that_cannot_be_started_is_mended() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
-    let (mut bench, faults) = bench(dir.path(), Fsync::Never);
+    let (mut bench, faults) = bench(dir.path(), LONG);
     bench.options.wal.segment_bytes_max = 2_000;
     let (group, state) = bench.open().await?;
     let mut acknowledged = 0;

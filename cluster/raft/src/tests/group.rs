@@ -8,7 +8,7 @@ use wal::{Kind, Retention, Version};
 use wal_sim::{Op, SimDisk};
 
 use super::disk::FaultyDisk;
-use super::support::{Bench, Seen, data};
+use super::support::{Bench, LONG, Seen, data};
 use crate::{Fsync, Group, Proposal};
 
 #[tokio::test]
@@ -173,9 +173,6 @@ async fn a_burst_leaves_no_trail_of_small_segments() -> Result<()> {
     group.close().await
 }
 
-/// A period that no test sees the end of.
-const LONG: Fsync = Fsync::Every { period_ms: u32::MAX };
-
 /// Waits until `version` is on disk, some seconds at most.
 async fn durable(group: &Group<Seen>, version: Version) {
     let mut turns = 0_u32;
@@ -190,7 +187,7 @@ async fn durable(group: &Group<Seen>, version: Version) {
 async fn without_fsync_nothing_is_synced_and_with_a_period_it_is() -> Result<()> {
     let disk = SimDisk::new();
     let syncs = || disk.counts().of(Op::Sync);
-    let bench = Bench::new(Path::new("/sim"), Arc::new(disk.clone()), Fsync::Never);
+    let bench = Bench::new(Path::new("/sim"), Arc::new(disk.clone()), LONG);
     let (group, _) = bench.open().await?;
     let before = syncs();
     for _ in 0..50 {
@@ -226,6 +223,26 @@ async fn a_period_ends_before_its_time_when_it_is_altered_and_when_much_is_writt
     group.set_fsync(Fsync::BeforeAck);
     group.propose(data("z")).await?;
     group.close().await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_that_nobody_waits_for_is_answered_first_and_synced_within_a_second() -> Result<()> {
+    let level_1 = Fsync::from(&model::WalOptions { level: 1, ..model::WalOptions::default() });
+    for (fsync, writers) in [(Fsync::BeforeAck, None), (level_1, Some(1))] {
+        let (group, _) = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), fsync).open().await?;
+        let version = group.propose(Proposal { writers, ..data("x") }).await?;
+        assert!(group.log().durable_next() <= version);
+        tokio::time::sleep(std::time::Duration::from_millis(999)).await;
+        assert!(group.log().durable_next() > version);
+
+        let version = group.propose(Proposal { writers, ..data("y") }).await?;
+        group.acknowledged().await?;
+        assert_eq!(group.log().durable_next() > version, fsync == Fsync::BeforeAck);
+        group.durable(1).await?;
+        assert!(group.log().durable_next() > version);
+        group.close().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

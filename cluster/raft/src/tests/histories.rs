@@ -10,7 +10,7 @@ use wal::{Retention, SchemaBlock, SchemaKey};
 use wal_sim::{Op, SimDisk, SimFault};
 
 use super::ledger::{Ledger, Outcome, must_say_try_again};
-use super::support::{Bench, Seen, State};
+use super::support::{Bench, LONG, Seen, State};
 use crate::{Checkpoint, Fsync, Group, Proposal};
 
 const OPS: [Op; 8] =
@@ -27,7 +27,7 @@ struct History {
 
 impl History {
     fn new(seed: u64) -> Self {
-        let fsync = if seed.is_multiple_of(2) { Fsync::BeforeAck } else { Fsync::Never };
+        let fsync = if seed.is_multiple_of(2) { Fsync::BeforeAck } else { LONG };
         let disk = SimDisk::new();
         let mut bench = Bench::new(Path::new("/sim"), Arc::new(disk.clone()), fsync);
         bench.options.wal.segment_bytes_max = 3_000;
@@ -190,7 +190,14 @@ async fn a_group_on_a_full_disk_opens_for_reading() -> Result<()> {
             disk.crash(room);
         }
         for _ in 0..2 {
-            let used: usize = disk.files().iter().map(|(_, content)| content.len()).sum();
+            // Opening frees the zeros at the end of a segment.
+            let kept = |(path, content): &(std::path::PathBuf, Vec<u8>)| match path.extension() {
+                Some(extension) if extension == "log" => {
+                    content.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1)
+                }
+                _ => content.len(),
+            };
+            let used: usize = disk.files().iter().map(kept).sum();
             disk.set_capacity(Some(used as u64 + room));
             let (group, state) = bench.open().await?;
             let what = format!("room {room} crashes {crashes}");

@@ -12,7 +12,7 @@ use wal::{SchemaBlock, SchemaKey};
 use wal_sim::{Op, SimDisk, SimFault};
 
 use super::ledger::{Ledger, must_say_try_again};
-use super::support::{Bench, Seen, State};
+use super::support::{Bench, LONG, Seen, State};
 use crate::{Checkpoint, Fsync, Group, Proposal};
 
 /// What the group does when the fault comes. A proposal that is answered has been applied as well, and so has a group
@@ -202,7 +202,7 @@ async fn calls_of(step: Step, fsync: Fsync) -> Result<Vec<(Op, u64)>> {
 #[tokio::test]
 async fn every_call_of_every_step_fails() -> Result<()> {
     let (mut cases, mut failed) = (0, Vec::new());
-    for (step, fsync) in STEPS.into_iter().flat_map(|step| [(step, Fsync::BeforeAck), (step, Fsync::Never)]) {
+    for (step, fsync) in STEPS.into_iter().flat_map(|step| [(step, Fsync::BeforeAck), (step, LONG)]) {
         for (op, calls) in calls_of(step, fsync).await? {
             // One beyond: what comes after the step fails too.
             for (nth, fault) in

@@ -8,10 +8,10 @@ use wal::Version;
 use wal_sim::Op;
 
 use super::cluster::{Cluster, DIR, GROUP, ids, pass, until};
-use super::support::{Bench, Seen, data};
+use super::support::{Bench, LONG, Seen, data};
 use crate::types::Vote;
 use crate::wire::{self, EntryHeaders, GroupRequest, Request};
-use crate::{Fsync, LogPosition, RestoreSource, RestoredLog, Role, fork, state_files};
+use crate::{LogPosition, RestoreSource, RestoredLog, Role, fork, state_files};
 
 #[tokio::test(start_paused = true)]
 async fn a_lone_voter_grows_to_three() -> Result<()> {
@@ -221,6 +221,6 @@ async fn replicas_that_fork_at_one_position_form_a_group() -> Result<()> {
 async fn a_replica_with_other_voters_does_not_open_without_a_network() {
     let mut cluster = Cluster::of_three().await;
     cluster.close(1).await;
-    let error = Bench::new(Path::new(DIR), cluster.disk(1), Fsync::Never).open().await.unwrap_err();
+    let error = Bench::new(Path::new(DIR), cluster.disk(1), LONG).open().await.unwrap_err();
     assert_eq!(error.code(), Code::ClusterMismatch);
 }

@@ -55,7 +55,7 @@ impl Bench {
     }
 
     pub(super) fn std(dir: &Path) -> Self {
-        Self::new(dir, Arc::new(StdDisk), Fsync::Never)
+        Self::new(dir, Arc::new(StdDisk), LONG)
     }
 
     pub(super) async fn open(&self) -> Result<(Group<Seen>, State)> {
@@ -75,6 +75,16 @@ impl Bench {
     }
 }
 
+/// A period that no test sees the end of.
+pub(super) const LONG: Fsync = Fsync::Every { period_ms: u32::MAX };
+
 pub(super) fn data(body: impl Into<Bytes>) -> Proposal {
-    Proposal { kind: Kind::Data, flags: 0, time_ns: 0, body: body.into(), schemas: Vec::new() }
+    Proposal {
+        kind: Kind::Data,
+        flags: 0,
+        time_ns: 0,
+        body: body.into(),
+        schemas: Vec::new(),
+        writers: Some(1),
+    }
 }

@@ -8,7 +8,7 @@ use wal::{Retention, Version};
 use wal_sim::SimDisk;
 
 use super::disk::FaultyDisk;
-use super::support::{Bench, data};
+use super::support::{Bench, LONG, data};
 use crate::{Fsync, Group, GroupOptions};
 
 fn segments(disk: &SimDisk) -> usize {
@@ -18,7 +18,7 @@ fn segments(disk: &SimDisk) -> usize {
 #[tokio::test]
 async fn options_of_the_log_are_altered_while_it_is_open() -> Result<()> {
     let disk = SimDisk::new();
-    let mut bench = Bench::new(Path::new("/sim"), Arc::new(disk.clone()), Fsync::Never);
+    let mut bench = Bench::new(Path::new("/sim"), Arc::new(disk.clone()), LONG);
     let level_1 = WalOptions { level: 1, ..WalOptions::default() };
     bench.options = bench.options.with_wal(&level_1);
     let (group, _) = bench.open().await?;
@@ -87,7 +87,7 @@ async fn checkpointed(bench: &mut Bench) -> Result<Group<super::support::Seen>> 
 
 #[tokio::test]
 async fn the_keep_version_holds_segments_back_and_trim_does_not_ask_for_it() -> Result<()> {
-    let mut bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), Fsync::Never);
+    let mut bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), LONG);
     let group = checkpointed(&mut bench).await?;
     let at_once = Retention { period_s: 0, size_kb: 0 };
 
@@ -107,7 +107,7 @@ async fn the_keep_version_holds_segments_back_and_trim_does_not_ask_for_it() -> 
 
 #[tokio::test]
 async fn without_a_keep_version_retention_goes_up_to_the_floor() -> Result<()> {
-    let mut bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), Fsync::Never);
+    let mut bench = Bench::new(Path::new("/sim"), Arc::new(SimDisk::new()), LONG);
     let group = checkpointed(&mut bench).await?;
     group.set_keep_version(Some(Version(9)));
     group.set_keep_version(None);
@@ -122,7 +122,7 @@ async fn starting_a_segment_does_not_hold_the_runtime() -> Result<()> {
     let dir = tempfile::tempdir().unwrap();
     let disk = FaultyDisk::new();
     let faults = Arc::clone(&disk.faults);
-    let mut bench = Bench::new(dir.path(), Arc::new(disk), Fsync::Never);
+    let mut bench = Bench::new(dir.path(), Arc::new(disk), LONG);
     bench.options.wal.segment_bytes_max = 2_000;
     let (group, state) = bench.open().await?;
     faults.note_this_thread();

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use model::{ColumnDef, Error, Result};
 use query::ast::{AlterTable, ColumnSpec, Statement};
 
-use super::{BlockDrops, Kind, Object, Step, first_word};
+use super::{Kind, Object, Step, TransactionBlock, first_word};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::session::{Session, StatementContext};
@@ -20,7 +20,7 @@ pub(super) struct ColumnDrop {
     statement: Option<Statement>,
 }
 
-impl BlockDrops {
+impl TransactionBlock {
     /// Refuses to add a column whose DROP is pending, with the type that it has.
     pub(super) fn check_added_again(&self, cx: &StatementContext, next: &Statement) -> Result<()> {
         let Statement::AlterTable { name, change, .. } = next else { return Ok(()) };
@@ -31,7 +31,7 @@ impl BlockDrops {
         };
         let table = Object::new(Kind::Table, cx.database_of(name)?, &name.name);
         let is_dropped = |added: &&ColumnSpec| {
-            self.0.iter().any(|step| {
+            self.steps.iter().any(|step| {
                 matches!(step, Step::DropColumn(dropped) if dropped.statement.is_some()
                     && dropped.table == table
                     && (&dropped.column.name, dropped.column.data_type) == (&added.name, added.data_type))
@@ -54,11 +54,11 @@ impl Engine {
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
-        block: &'a mut BlockDrops,
+        block: &'a mut TransactionBlock,
         sql: &'a str,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            if block.0.is_empty() || first_word(sql, cx) == "ALTER" {
+            if block.steps.is_empty() || first_word(sql, cx) == "ALTER" {
                 return Ok(Vec::new());
             }
             self.drop_pending_columns(session, block).await
@@ -112,10 +112,10 @@ impl Engine {
     pub(super) async fn drop_pending_columns(
         &self,
         session: &Session,
-        block: &mut BlockDrops,
+        block: &mut TransactionBlock,
     ) -> Result<Vec<String>> {
         let mut warnings = Vec::new();
-        for step in &mut block.0 {
+        for step in &mut block.steps {
             if let Step::DropColumn(dropped) = step
                 && dropped.statement.is_some()
             {

@@ -1,77 +1,73 @@
-//! Restores the rows that a DELETE in a block has saved.
+//! Saves the rows that a DELETE in a block is about to remove.
 
-use model::{Code, Error, Result};
-use query::plan::DeletePlan;
+use mnode::{DeletedRange, Undo};
+use model::{Result, TableUid};
+use query::source::{Relation, RelationKind};
+use vnode::Fence;
 
-use super::super::row_copies::name_and_schema;
-use super::{Kind, Object};
+use super::super::row_copies::{Keys, RowCopier, name_and_schema};
 use crate::engine::Engine;
-use crate::execution::outcome::Outcome;
 use crate::saved_rows::{RowSelection, SavedRows};
 use crate::session::Session;
 
-impl Engine {
-    /// Writes the rows back and drops their copy. Returns warnings.
-    pub(super) async fn undo_delete(&self, session: &Session, saved: &SavedRows) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if saved.is_complete
-            && let Err(error) = self.restore_rows(session, saved, &mut warnings).await
-        {
-            let (database, copy) = (&saved.selection.relation.database.name, &saved.copy);
-            // Also logged, because the client may have disconnected.
-            tracing::warn!(%database, copy, %error, "deleted rows were not restored");
-            warnings.push(format!("the deleted rows were not restored, and are in {copy}: {error}"));
-            return warnings;
-        }
-        warnings.extend(self.discard_saved_rows(session, saved).await);
-        warnings
+/// Adds `rows` to the copy of their table, which keeps the first version of each row. Returns their number, unless the copy
+/// may have had some of them, and the fence for their DELETE.
+pub(in crate::statement) async fn save_rows(
+    engine: &Engine,
+    session: &Session,
+    saved: &SavedRows,
+    rows: RowSelection,
+) -> Result<(Option<u64>, Fence)> {
+    let (relation, range) = (&rows.relation, rows.range);
+    let (copier, (table, schema)) =
+        (RowCopier::new(engine, session, &relation.database), name_and_schema(relation)?);
+    let overlaps = |it: &DeletedRange| it.first <= range.last_inclusive && range.first <= it.last_inclusive;
+    let covers = |undo: &Undo| matches!(undo, Undo::Delete { ranges } if ranges.iter().any(overlaps));
+    let mut copies = saved.copies.lock().await;
+    // Copies are restored from the newest to the oldest, so no newer one may have rows of this table.
+    let last = copies.iter().rposition(|(other, _)| shares_rows(other, relation));
+    let own = last.filter(|&index| {
+        copies.get(index).is_some_and(|(other, copy)| {
+            let is_same = uids(other) == uids(relation)
+                && other.schema().is_some_and(|it| it.version == schema.version);
+            // With a hidden key, a later version of a row has another key, so it would be restored beside the first.
+            let would_mix = schema.hidden_key().is_some() && covers(&copy.saved.undo);
+            is_same && !would_mix && copy.saved.undo != Undo::Nothing {}
+        })
+    });
+    let index = own.unwrap_or(copies.len());
+    if own.is_none() {
+        let copy =
+            engine.copies.begin(saved.block, &relation.database.name, table, copier.name(table, "saved"));
+        // Added first, because the future may be dropped.
+        copies.push((relation.clone(), copy));
     }
-
-    /// Drops the copy. Returns a warning if that fails.
-    pub(super) async fn discard_saved_rows(&self, session: &Session, saved: &SavedRows) -> Option<String> {
-        self.discard_copy(session, &saved.selection.relation.database.name, &saved.copy).await
+    let (_, copy) =
+        copies.get_mut(index).ok_or_else(|| model::invariant::broken("the copy is in the list"))?;
+    if own.is_none() {
+        copy.record(Undo::Nothing {}).await?;
+        copier.create(relation, &copy.saved.name, saved.block).await?;
     }
+    let may_have_rows = covers(&copy.saved.undo);
+    let name = copy.saved.name.clone();
+    let copied =
+        copier.fill(&name, &rows, if may_have_rows { Keys::NotIn(&name) } else { Keys::All }).await?;
+    let ranges = vec![DeletedRange { first: range.first, last_inclusive: range.last_inclusive }];
+    copy.record(Undo::Delete { ranges }).await?;
+    Ok(((!may_have_rows).then_some(copied), copy.fence(0)))
+}
 
-    /// Rows that were written since stay, unless a restored row replaces them. With a hidden key none would, so the restored
-    /// time range is emptied. They may be another client's, so they are copied first.
-    async fn restore_rows(
-        &self,
-        session: &Session,
-        saved: &SavedRows,
-        warnings: &mut Vec<String>,
-    ) -> Result<()> {
-        let relation = &saved.selection.relation;
-        let (database, (name, _)) = (&relation.database.name, name_and_schema(relation)?);
-        // The table may have got a hidden key since.
-        let found = self.find(database, name).await?.ok_or_else(|| Error::with(Code::TableNotExist, name))?;
-        let written = RowSelection { relation: self.relation_of(found)?.0, ..saved.selection.clone() };
-        let undone = self.copy_name(name, "undone");
-        match self.copy_rows(session, &written, &undone).await {
-            Ok(copied @ 1..) if name_and_schema(&written.relation)?.1.hidden_key().is_some() => {
-                let plan = DeletePlan { range: written.range, children: None, if_selected: None };
-                if let Outcome::Affected(deleted) | Outcome::Warned { affected: deleted, .. } =
-                    self.apply_delete(session, written.relation, plan).await?
-                    && deleted > copied
-                {
-                    let rows = deleted - copied;
-                    // The client that wrote them gets no warning.
-                    tracing::warn!(%database, table = name, rows, "a rollback deleted rows that had just arrived");
-                    warnings
-                        .push(format!("rows that arrived during this rollback were deleted: rows={rows}"));
-                }
-                warnings.push(format!(
-                    "the rows that were written to {name} since the DELETE were moved to {undone}"
-                ));
-            }
-            Ok(1..) => warnings
-                .push(format!("the rows that were written to {name} since the DELETE are also in {undone}")),
-            none => {
-                self.drop_object(session, &Object::new(Kind::Table, database, &undone)).await?;
-                none?;
-            }
-        }
-        self.write_back(session, relation, &saved.copy).await?;
-        warnings.push(format!("the deleted rows of {name} were restored from a copy"));
-        Ok(())
+/// Whether they are the same table, or a super table and its child.
+fn shares_rows(a: &Relation, b: &Relation) -> bool {
+    let ((a_stable, a_table), (b_stable, b_table)) = (uids(a), uids(b));
+    a_stable == b_stable && (a_table == b_table || a_table.is_none() || b_table.is_none())
+}
+
+/// The super table and the table that a relation is, or belongs to.
+fn uids(relation: &Relation) -> (Option<TableUid>, Option<TableUid>) {
+    match &relation.kind {
+        RelationKind::Stable(stable) => (Some(stable.uid), None),
+        RelationKind::Child { table, .. } | RelationKind::Normal(table) => (table.stable(), Some(table.uid)),
+        RelationKind::System { .. } | RelationKind::View(_) => (None, None),
     }
 }

@@ -7,40 +7,54 @@
 //!
 //! A rollback copies the rows that it replaces, because other clients may have written them. A `claim` keeps the copy from
 //! missing their changes, and the restore from overwriting them. DELETE never waits, because at COMMIT it would delete their
-//! rows too. It copies its rows first.
+//! rows too. It copies its rows first. The mnode lists the copies, so that a block whose node has stopped is rolled back too
+//! (`abandoned`).
+//!
+//! Rows and deletes in a block do not wait for the disk. COMMIT does.
 
+mod abandoned;
 mod claim;
 mod columns;
 mod copies;
 mod deletes;
+mod ending;
 
 use futures::future::BoxFuture;
+use mnode::{DroppedTable, Undo};
 use model::{Code, Error, Result, SqlDialect, TableKind, Zone, quote_name, unquote_name};
 use query::ast::{ObjectName, Statement, StreamStatement};
 use query::lexer::{Lexer, TokenKind};
 use query::parser::{self, Parsed};
 
 use self::columns::ColumnDrop;
-use self::copies::Original;
+pub(super) use self::deletes::save_rows;
+use self::ending::Ending;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
 use crate::resolve::Found;
-use crate::saved_rows::SavedRowsSlot;
+use crate::saved_rows::{BlockId, HeldCopy, SavedRows};
 use crate::session::{Session, StatementContext};
+use crate::unsynced::Unsynced;
 
 const NEEDS_COMMIT: &str = "in a transaction block, DROP needs a COMMIT";
 const COMMIT_FIRST: &str =
     "a rollback could not restore what is dropped; COMMIT right after the DROP, or use autocommit";
 
-/// What a transaction block drops and deletes, in the order of its statements. Without a commit or rollback, what is pending never
-/// happens, and the copies stay.
+/// What a transaction block has left for its end. Without a commit, it is rolled back.
 #[derive(Default)]
-pub struct BlockDrops(Vec<Step>);
+pub struct TransactionBlock {
+    id: BlockId,
+    /// What it drops and deletes, in the order of its statements.
+    steps: Vec<Step>,
+    /// How many steps precede its latest savepoint.
+    savepoint: usize,
+    unsynced: Unsynced,
+}
 
 enum Step {
     Drop(Box<DropStep>),
     Create(Box<Replacement>),
-    Delete(SavedRowsSlot),
+    Delete(SavedRows),
     DropColumn(Box<ColumnDrop>),
 }
 
@@ -48,12 +62,7 @@ struct DropStep {
     object: Object,
     cascades: bool,
     is_pending: bool,
-    /// The name of the copy, which may be incomplete.
-    copy: Option<String>,
-    /// Set once the copy is complete.
-    original: Option<Original>,
-    /// Whether the block has gone on to create a table of this name.
-    is_replaced: bool,
+    copy: Option<HeldCopy>,
 }
 
 /// A CREATE that waits for COMMIT, because it needs the name of something that cannot be copied.
@@ -88,24 +97,54 @@ pub struct Admission {
     pub warnings: Vec<String>,
 }
 
-impl BlockDrops {
-    /// The number of recorded DROP, CREATE and DELETE statements. A savepoint stores it.
+impl TransactionBlock {
+    /// The number of steps that a rollback undoes. A savepoint stores it.
     pub fn count(&self) -> usize {
-        self.0.len()
+        self.steps.len()
     }
 
-    /// Removes and returns all but the first `count`.
+    /// Whether its end has nothing to do.
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty() && self.unsynced.is_empty()
+    }
+
+    /// Tells it the [count](Self::count) of the latest savepoint. A later DELETE cannot share a copy with an earlier one.
+    pub const fn set_savepoint(&mut self, count: usize) {
+        self.savepoint = count;
+    }
+
+    /// Removes and returns all but the first `count` steps, for a rollback to a savepoint.
     #[must_use]
     pub fn split_off(&mut self, count: usize) -> Self {
-        Self(self.0.split_off(count.min(self.0.len())))
+        let steps = self.steps.split_off(count.min(self.steps.len()));
+        Self { id: self.id, steps, savepoint: 0, unsynced: Unsynced::default() }
     }
 
-    /// Call this before each statement runs in `session`, also outside a block. An admitted DELETE then saves its rows.
-    pub fn attach(&self, session: &mut Session) {
-        session.saved_rows = match self.0.last() {
-            Some(Step::Delete(slot)) => Some(SavedRowsSlot::clone(slot)),
+    /// The session for the statement that the block has just admitted. A DELETE in it saves its rows.
+    #[must_use]
+    pub fn attach(&self, session: &Session) -> Session {
+        let mut session = session.clone();
+        session.unsynced = Some(self.unsynced.clone());
+        session.saved_rows = match self.steps.last() {
+            Some(Step::Delete(saved)) => Some(saved.clone()),
             _ => None,
         };
+        session
+    }
+
+    /// Takes its copies, oldest first.
+    async fn take_copies(&mut self) -> Vec<HeldCopy> {
+        let mut copies = Vec::new();
+        for step in &mut self.steps {
+            match step {
+                Step::Drop(drop_step) => copies.extend(drop_step.copy.take()),
+                Step::Delete(saved) => {
+                    copies.extend(saved.copies.lock().await.drain(..).map(|(_, copy)| copy))
+                }
+                Step::Create(_) | Step::DropColumn(_) => {}
+            }
+        }
+        copies
     }
 
     /// Refuses a statement that might use a table or database whose CREATE waits for COMMIT.
@@ -122,14 +161,14 @@ impl BlockDrops {
     }
 
     fn pending(&self) -> impl Iterator<Item = &Object> {
-        self.0.iter().filter_map(|step| match step {
+        self.steps.iter().filter_map(|step| match step {
             Step::Drop(drop_step) if drop_step.is_pending => Some(&drop_step.object),
             _ => None,
         })
     }
 
     fn replacements(&self) -> impl Iterator<Item = &Object> {
-        self.0.iter().filter_map(|step| match step {
+        self.steps.iter().filter_map(|step| match step {
             Step::Create(replacement) => Some(&replacement.object),
             _ => None,
         })
@@ -144,15 +183,8 @@ impl BlockDrops {
             return Err(needs_commit(&object));
         }
         if self.pending().all(|known| *known != object) {
-            let drop_step = DropStep {
-                object,
-                cascades,
-                is_pending: true,
-                copy: None,
-                original: None,
-                is_replaced: false,
-            };
-            self.0.push(Step::Drop(Box::new(drop_step)));
+            let drop_step = DropStep { object, cascades, is_pending: true, copy: None };
+            self.steps.push(Step::Drop(Box::new(drop_step)));
         }
         Ok(())
     }
@@ -216,7 +248,7 @@ impl Engine {
         &'a self,
         session: &'a Session,
         cx: &'a StatementContext,
-        block: &'a mut BlockDrops,
+        block: &'a mut TransactionBlock,
         sql: &'a str,
     ) -> BoxFuture<'a, Result<Admission>> {
         Box::pin(async move {
@@ -239,7 +271,7 @@ impl Engine {
             if block.pending().next().is_none()
                 && let Some(dropped) = self.column_drop(session, cx, next).await?
             {
-                block.0.push(Step::DropColumn(Box::new(dropped)));
+                block.steps.push(Step::DropColumn(Box::new(dropped)));
                 return Ok(Admission {
                     deferred: Some(Outcome::Noted(NEEDS_COMMIT.to_owned())),
                     is_undoable: true,
@@ -259,89 +291,65 @@ impl Engine {
                 let replacement = Replacement { object, cx: cx.clone(), statement };
                 self.trial_create(session, &replacement).await?;
                 notes.push(format!("{} will be replaced at COMMIT", replacement.object.name));
-                block.0.push(Step::Create(Box::new(replacement)));
+                block.steps.push(Step::Create(Box::new(replacement)));
                 let deferred = Some(Outcome::Noted(notes.join("\n")));
                 return Ok(Admission { deferred, is_undoable: true, warnings });
             }
             warnings.extend(self.drop_pending_tables(session, cx, block, sql).await?);
             let is_undoable = verb == "DELETE";
-            block.0.extend(is_undoable.then(|| Step::Delete(SavedRowsSlot::default())));
+            let has_copies =
+                block.count() > block.savepoint && matches!(block.steps.last(), Some(Step::Delete(_)));
+            if is_undoable && !has_copies {
+                block.steps.push(Step::Delete(SavedRows { block: block.id, copies: Default::default() }));
+            }
             Ok(Admission { deferred: None, is_undoable, warnings })
         })
     }
 
-    /// Carries out what is pending, and drops the copies. Returns the notes of those statements.
+    /// Makes the block's changes durable, carries out what is pending, and drops the copies. Returns the notes of those
+    /// statements.
     ///
     /// # Errors
-    /// Those of the first statement that fails. The later ones are not run, and the copied tables are restored.
+    /// A vgroup may have lost changes, another node has rolled the block back, or a pending statement has failed. The later
+    /// ones are not run, and the copies are restored.
     #[inline(never)]
     pub fn commit_block<'a>(
         &'a self,
         session: &'a Session,
-        block: BlockDrops,
+        mut block: TransactionBlock,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            let mut notes = match self.run_deferred(session, &block).await {
-                Ok(notes) => notes,
+            let mut copies = block.take_copies().await;
+            let commit = async {
+                block.unsynced.sync(&*self.router, &self.cache).await?;
+                self.copies.decide(&mut copies, true).await?;
+                self.run_deferred(session, &block).await
+            };
+            match commit.await {
+                Ok(notes) if copies.is_empty() => Ok(notes),
+                Ok(notes) => Ok([notes, Ending::new(self).commit(copies).await].concat()),
                 Err(error) => {
                     // The warnings name the tables in which rows are left.
-                    let warnings = self.roll_back_block(session, block).await;
-                    return Err(warnings
-                        .iter()
-                        .fold(error, |error, text| error.about(format_args!("({text})"))));
-                }
-            };
-            for step in &block.0 {
-                match step {
-                    Step::Drop(drop_step) => notes.extend(self.discard_dropped(session, drop_step).await),
-                    Step::Delete(slot) => {
-                        let Some(saved) = slot.lock().take() else { continue };
-                        notes.extend(self.discard_saved_rows(session, &saved).await);
-                    }
-                    Step::Create(_) | Step::DropColumn(_) => {}
+                    let warnings = Ending::new(self).roll_back(copies).await;
+                    let others = warnings.iter().filter(|text| *text != error.message());
+                    Err(others.fold(error.clone(), |error, text| error.about(format_args!("({text})"))))
                 }
             }
-            Ok(notes)
         })
     }
 
     /// Forgets what is pending, and restores the copied tables and rows. Returns a warning for each copy.
     #[inline(never)]
-    pub fn roll_back_block<'a>(
-        &'a self,
-        session: &'a Session,
-        mut block: BlockDrops,
-    ) -> BoxFuture<'a, Vec<String>> {
+    pub fn roll_back_block(&self, mut block: TransactionBlock) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async move {
-            let mut warnings = Vec::new();
-            while let Some(step) = block.0.pop() {
-                let drop_step = match step {
-                    Step::Drop(drop_step) => drop_step,
-                    Step::Delete(slot) => {
-                        let Some(saved) = slot.lock().take() else { continue };
-                        warnings.extend(self.undo_delete(session, &saved).await);
-                        continue;
-                    }
-                    Step::Create(_) | Step::DropColumn(_) => continue,
-                };
-                if let Err(error) = self.restore_table(session, &drop_step, &mut warnings).await {
-                    let (Object { database, name, .. }, copy) =
-                        (&drop_step.object, drop_step.copy.as_deref().unwrap_or("?"));
-                    // Also logged, because the client may have disconnected.
-                    tracing::warn!(%database, table = %name, copy, %error, "a dropped table was not restored");
-                    warnings
-                        .push(format!("table {name} was not restored, and its rows are in {copy}: {error}"));
-                    continue;
-                }
-                warnings.extend(self.discard_dropped(session, &drop_step).await);
-            }
-            warnings
+            let copies = block.take_copies().await;
+            if copies.is_empty() { Vec::new() } else { Ending::new(self).roll_back(copies).await }
         })
     }
 
-    async fn run_deferred(&self, session: &Session, block: &BlockDrops) -> Result<Vec<String>> {
+    async fn run_deferred(&self, session: &Session, block: &TransactionBlock) -> Result<Vec<String>> {
         let mut notes = Vec::new();
-        for step in &block.0 {
+        for step in &block.steps {
             match step {
                 Step::Drop(drop_step) if drop_step.is_pending => {
                     notes.extend(self.drop_with(session, &drop_step.object, drop_step.cascades).await?)
@@ -450,13 +458,13 @@ impl Engine {
         &self,
         session: &Session,
         cx: &StatementContext,
-        block: &BlockDrops,
+        block: &TransactionBlock,
         sql: &str,
         next: Option<&Statement>,
     ) -> Result<Option<Object>> {
         let created = Object::created_by(cx, next)?;
         let mut waits = false;
-        for step in &block.0 {
+        for step in &block.steps {
             let Step::Drop(drop_step) = step else { continue };
             let object = &drop_step.object;
             if !drop_step.is_pending || self.can_copy(session, object) {
@@ -516,27 +524,27 @@ impl Engine {
         &self,
         session: &Session,
         cx: &StatementContext,
-        block: &mut BlockDrops,
+        block: &mut TransactionBlock,
         sql: &str,
     ) -> Result<Vec<String>> {
         let mut warnings = Vec::new();
-        for step in &mut block.0 {
+        for step in &mut block.steps {
             let Step::Drop(drop_step) = step else { continue };
             if drop_step.is_pending && self.can_copy(session, &drop_step.object) {
-                warnings.extend(self.save_and_drop(session, drop_step).await?);
+                warnings.extend(self.save_and_drop(session, block.id, drop_step).await?);
                 drop_step.is_pending = false;
-                if let (Some(copy), Some(_)) = (&drop_step.copy, &drop_step.original) {
-                    let name = &drop_step.object.name;
+                if let (Some(copy), Some(_)) = (&drop_step.copy, drop_step.dropped()) {
+                    let (name, copy) = (&drop_step.object.name, &copy.saved.name);
                     warnings.push(format!("{name} is dropped now, and {copy} keeps its rows until COMMIT"));
                 }
             }
-            if drop_step.original.is_some()
-                && !drop_step.is_replaced
+            if let Some(dropped) = drop_step.dropped().filter(|dropped| !dropped.is_replaced).cloned()
                 && may_create_tables(sql, cx)
                 && mentions(sql, cx, &drop_step.object.name)
+                && self.find(&drop_step.object.database, &drop_step.object.name).await?.is_none()
+                && let Some(copy) = &mut drop_step.copy
             {
-                drop_step.is_replaced =
-                    self.find(&drop_step.object.database, &drop_step.object.name).await?.is_none();
+                copy.record(Undo::Drop(DroppedTable { is_replaced: true, ..dropped })).await?;
             }
         }
         Ok(warnings)

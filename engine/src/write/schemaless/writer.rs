@@ -310,6 +310,7 @@ impl<'a> Writer<'a> {
                 blocks,
                 replicated: self.session.origin.is_replication(),
                 mark: 0,
+                ack: vnode::Ack::Durable,
                 fence: self.session.fence,
                 as_of_ns: Some(self.now_ns),
                 new_children: NewChildren {

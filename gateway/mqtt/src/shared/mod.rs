@@ -87,6 +87,7 @@ impl Member {
     ) -> Result<Self> {
         let account = engine.client_memory().account(LISTENER);
         let service = mqtt.subscriptions(client, filter, group)?.with_account(account.clone());
+        let service = if qos == 0 { service.without_sync() } else { service };
         let consumer = Consumer::in_process(Arc::new(service), consumer_config(group, client_id))?;
         let shared = Arc::new(Shared {
             engine: Arc::clone(engine),

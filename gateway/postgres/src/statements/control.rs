@@ -22,7 +22,7 @@ pub(super) struct Control {
     block: Option<Block>,
     /// Statements that may have changed something, and that no rollback has warned of.
     pub writes: u64,
-    /// How many of the block's [`engine::BlockDrops`] have not been rolled back.
+    /// How many steps of the [`engine::TransactionBlock`] have not been rolled back.
     pub drops: usize,
     notices: Vec<Notice>,
 }
@@ -64,6 +64,11 @@ impl Control {
             Some(block) if block.has_failed => b'E',
             Some(_) => b'T',
         }
+    }
+
+    /// The value of `drops` at the latest savepoint.
+    pub fn savepoint_drops(&self) -> usize {
+        self.block.as_ref().and_then(|block| block.savepoints.back()).map_or(0, |(_, mark)| mark.drops)
     }
 
     pub fn fail(&mut self) {
@@ -253,7 +258,7 @@ impl Control {
         self.drops = mark.drops;
         if std::mem::replace(&mut self.writes, mark.writes) > mark.writes {
             // `client_min_messages` does not hide it, because the client believes the opposite.
-            let text = "nothing was undone: Tidemark has no transactions, so each statement has already taken effect";
+            let text = "writes were not undone: Tidemark has no transactions, and restores only deleted rows and dropped tables";
             self.notices.push(Notice::warning("01000", text));
         }
     }

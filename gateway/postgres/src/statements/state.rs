@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{BlockDrops, ClientInfo, Engine, Load, Outcome, Session, StatementContext, TypedStatement};
+use engine::{
+    ClientInfo, Engine, Load, Outcome, Session, StatementContext, TransactionBlock, TypedStatement,
+};
 use model::{Error, SqlDialect};
 use query::plan::OutputColumn;
 
@@ -26,7 +28,7 @@ pub(crate) struct State {
     session: Session,
     backend_pid: i32,
     control: Control,
-    drops: BlockDrops,
+    block: TransactionBlock,
     named_tables: NamedTables,
     new_tables: NewTables,
     /// That of the transaction block. Outside of one, that of a simple query's statement, or of all executions until Sync.
@@ -67,7 +69,7 @@ impl State {
             session,
             backend_pid,
             control,
-            drops: BlockDrops::default(),
+            block: TransactionBlock::default(),
             named_tables: NamedTables::default(),
             new_tables: NewTables::default(),
             load: Load::default(),
@@ -105,7 +107,7 @@ impl State {
 
     /// Call this when the connection ends. It restores what an open block has dropped or deleted.
     pub async fn close(&mut self) {
-        self.engine.roll_back_block(&self.session, std::mem::take(&mut self.drops)).await;
+        self.engine.roll_back_block(std::mem::take(&mut self.block)).await;
     }
 
     /// Refuses to go on in a failed transaction block.
@@ -178,7 +180,7 @@ impl State {
         let (target, columns) = match statement.passed_on(sql) {
             Some(sql) => {
                 let cx = self.context();
-                let warnings = self.engine.prepare_in_block(&self.session, &cx, &mut self.drops, sql).await?;
+                let warnings = self.engine.prepare_in_block(&self.session, &cx, &mut self.block, sql).await?;
                 self.control.warn_of_tables(warnings);
                 self.prepare_target(sql, declared).await.map(|(target, columns)| (Some(target), columns))?
             }
@@ -238,8 +240,12 @@ impl State {
     async fn command(&mut self, command: &Command) -> PgResult<Reply> {
         let reply = self.control.execute(command)?;
         // Taken first, so that none is left for the next block if this future is dropped.
-        let ended = self.drops.split_off(self.control.drops);
-        if ended.count() == 0 {
+        let ended = match command {
+            Command::End { .. } => std::mem::take(&mut self.block),
+            Command::RollbackTo(_) => self.block.split_off(self.control.drops),
+            _ => return Ok(reply),
+        };
+        if ended.is_empty() {
             return Ok(reply);
         }
         let commits = matches!(&reply, Reply::Done(tag) if tag == "COMMIT");
@@ -249,7 +255,7 @@ impl State {
             if commits {
                 engine.commit_block(&session, ended).await
             } else {
-                Ok(engine.roll_back_block(&session, ended).await)
+                Ok(engine.roll_back_block(ended).await)
             }
         });
         let lines = ending.await.map_err(|_| Error::internal("ending the transaction block failed"))??;
@@ -266,17 +272,24 @@ impl State {
     /// See [`Engine::admit_to_block`]. Returns the outcome of a statement that waits for COMMIT.
     async fn defer(&mut self, cx: &StatementContext, sql: &str) -> PgResult<Option<Outcome>> {
         if self.control.status() == b'I' {
-            self.drops.attach(&mut self.session);
             return Ok(None);
         }
-        let admission = self.engine.admit_to_block(&self.session, cx, &mut self.drops, sql).await?;
-        self.drops.attach(&mut self.session);
-        self.control.drops = self.drops.count();
+        self.block.set_savepoint(self.control.savepoint_drops());
+        let admission = self.engine.admit_to_block(&self.session, cx, &mut self.block, sql).await?;
+        self.control.drops = self.block.count();
         self.control.warn_of_tables(admission.warnings);
         if admission.is_undoable {
             self.control.writes = self.control.writes.saturating_sub(1);
         }
         Ok(admission.deferred)
+    }
+
+    /// The session for the statement that [`Self::defer`] has admitted.
+    fn statement_session(&self) -> Cow<'_, Session> {
+        match self.control.status() {
+            b'I' => Cow::Borrowed(&self.session),
+            _ => Cow::Owned(self.block.attach(&self.session)),
+        }
     }
 
     async fn pass_on(&mut self, verb: &Verb, request: Request<'_>) -> PgResult<Reply> {
@@ -313,7 +326,9 @@ impl State {
                 self.new_tables.check(&cx, from)?;
                 self.control.begin_write("COPY FROM")?;
                 self.defer(&cx, "").await?;
-                let copy = CopyIn::start(Arc::clone(&self.engine), self.session.clone(), cx, from).await?;
+                let copy =
+                    CopyIn::start(Arc::clone(&self.engine), self.statement_session().into_owned(), cx, from)
+                        .await?;
                 Ok(Reply::CopyIn(Box::new(copy)))
             }
             CopyStatement::To(to) => {
@@ -340,7 +355,7 @@ impl State {
                     Some(outcome) => outcome,
                     None => {
                         let table = NewTable::of(&self.engine, &self.session, &cx, &sql).await;
-                        let outcome = self.engine.execute(&self.session, &cx, &sql).await?;
+                        let outcome = self.engine.execute(&self.statement_session(), &cx, &sql).await?;
                         self.new_tables.add(table);
                         outcome
                     }
@@ -359,8 +374,12 @@ impl State {
                 let rows = executions.iter().map(|row| row.decode(types)).collect::<PgResult<Vec<_>>>()?;
                 let table = NewTable::of(&self.engine, &self.session, &cx, typed.sql()).await;
                 let outcome = match rows.as_slice() {
-                    [arguments] => self.engine.execute_typed(&self.session, &cx, typed, arguments).await?,
-                    rows => self.engine.insert_typed(&self.session, &cx, typed, rows).await?.into(),
+                    [arguments] => {
+                        self.engine.execute_typed(&self.statement_session(), &cx, typed, arguments).await?
+                    }
+                    rows => {
+                        self.engine.insert_typed(&self.statement_session(), &cx, typed, rows).await?.into()
+                    }
                 };
                 self.new_tables.add(table);
                 outcome
@@ -394,7 +413,7 @@ impl State {
 
     async fn prepare_target(&self, sql: &str, declared: &[u32]) -> PgResult<(Target, Option<Vec<Column>>)> {
         let cx = self.context();
-        self.drops.check_next(&cx, sql)?;
+        self.block.check_next(&cx, sql)?;
         match self.route(&cx, sql, declared).await? {
             Route::Catalog(query) => {
                 let columns = query.columns().to_vec();

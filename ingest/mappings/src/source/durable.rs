@@ -27,7 +27,7 @@ impl SourceWriter {
             let target = catalog.database(&find(&metadata, source)?.1.database)?;
             let mut unreplicated = BTreeSet::new();
             for database in [Some(target), catalog.database(EXECUTOR_DATABASE).ok()].into_iter().flatten() {
-                let layout = self.writer.sync(Arc::clone(&database.info)).await?;
+                let layout = self.engine.sync_database(Arc::clone(&database.info)).await?;
                 // Several replicas acknowledge only what a majority has synced.
                 if layout.options.replica == 1 {
                     unreplicated.extend(layout.vgroups.iter().copied());

@@ -203,7 +203,8 @@ pub(super) async fn delete(
 ) -> Result<()> {
     let range = TimeRange { first: *times_ns.start(), last_inclusive: *times_ns.end() };
     let target = DeleteTarget::Table(table_name(id));
-    let request = DeleteRequest { target, range, origin: Origin::Client, fence: None };
+    let request =
+        DeleteRequest { target, range, origin: Origin::Client, fence: None, ack: vnode::Ack::Durable };
     engine.router().route(vgroup)?.delete(request).await.map(drop)
 }
 

@@ -13,7 +13,6 @@ mod mapped_tags;
 mod naming;
 mod series;
 mod settled;
-mod sync;
 mod tables;
 mod tags;
 mod time_queue;

@@ -3,10 +3,12 @@
 //! First every dnode raises its data format, so that no earlier release can return. Then the level is logged. Nothing
 //! records the first step, so after a crash or a change of leader the statement starts again with its checks.
 
+use std::sync::Arc;
+
 use futures::future::{BoxFuture, join_all};
 use model::{ClusterLevel, Code, DnodeId, Error, Release, Result};
 use tokio::sync::RwLockReadGuard;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::node::jobs::bounded;
 use crate::node::{Inner, Mnode};
@@ -101,8 +103,20 @@ impl Inner {
         }
         let raising = Vec::from_iter(ids.into_iter().map(|id| self.raise_format(id)));
         join_all(raising).await.into_iter().collect::<Result<()>>()?;
+        let raised = self.read(MnodeState::databases_to_raise);
         self.submit_in(term, &Command::Cluster(ClusterCommand::RaiseLevel { level: LEVEL })).await?;
         info!(level = %LEVEL, "cluster level raised");
+        raised.iter().for_each(|database| warn!("{database}"));
+        // The new level changes options without an intent.
+        for database in
+            self.read(|state| Vec::from_iter(state.catalog().databases().map(|it| Arc::clone(&it.info))))
+        {
+            for vgroup in database.log_vgroups() {
+                if let Err(error) = bounded(self.vnodes.alter_vnode(&database, vgroup)).await {
+                    warn!(%vgroup, %error, "the vgroup gets the options of its database when it is next opened");
+                }
+            }
+        }
         Ok(())
     }
 

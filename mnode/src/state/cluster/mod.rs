@@ -120,7 +120,10 @@ impl MnodeState {
             ClusterCommand::FinishLeaderBalance { id } => {
                 self.cluster.leader_balance.take_if(|balance| balance.id == *id);
             }
-            ClusterCommand::RaiseLevel { level } => self.cluster.level = self.cluster.level.max(Some(*level)),
+            ClusterCommand::RaiseLevel { level } => {
+                self.raise_durability(*level);
+                self.cluster.level = self.cluster.level.max(Some(*level));
+            }
         }
         events
     }

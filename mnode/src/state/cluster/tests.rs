@@ -266,7 +266,7 @@ fn drop_database_also_drops_retired_and_unfinished_vgroups() {
 fn a_lost_vgroup_is_replaced_under_a_pending_alter_without_moving_other_tables() {
     let mut log = Log::new(2, &[&[2], &[1], &[2]]);
     let before = log.0.catalog.database("d").unwrap().info.clone();
-    let changes = vec![DatabaseChange::WalLevel(2)];
+    let changes = vec![DatabaseChange::WalLevel(1)];
     log.apply(Command::AlterDatabase { by: ROOT.into(), name: "d".into(), changes }).unwrap();
     assert_eq!(log.drain(2, &[(3, 1)]), Err(Code::Conflict), "vgroup 3 is not on dnode 2");
     log.drain(2, &[(2, 1), (4, 1)]).unwrap();
@@ -276,7 +276,7 @@ fn a_lost_vgroup_is_replaced_under_a_pending_alter_without_moving_other_tables()
     }
     assert_eq!(log.finish_intents(), [3, 5, 6, 2, 4]);
     let after = log.0.catalog.database("d").unwrap().info.clone();
-    assert_eq!(after.options.wal.level, 2);
+    assert_eq!(after.options.wal.level, 1);
     for name in (0..100).map(|n| format!("t{n}")) {
         let expected = [5, 3, 6][before.vgroup_index(&name).unwrap()];
         assert_eq!(after.vgroups[after.vgroup_index(&name).unwrap()], VgroupId(expected));

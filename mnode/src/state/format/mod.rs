@@ -8,6 +8,7 @@ mod level;
 mod mqtt;
 mod mqtt_sessions;
 mod rules;
+mod saved_copies;
 mod snapshot;
 mod stables;
 #[cfg(test)]

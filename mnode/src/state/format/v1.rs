@@ -50,6 +50,7 @@ frozen!(struct MnodeState => state::MnodeState {
     sweep_token: state::SweepToken::default(),
     table_grants: state::grant_list::TableGrants::default(),
     continuous: state::continuous::ContinuousQueries::default(),
+    saved_copies: std::sync::Arc::default(),
 });
 frozen!(struct Database => state::Database {
     info: DatabaseInfo,

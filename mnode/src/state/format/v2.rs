@@ -34,7 +34,8 @@ message!(
         kafka_generations,
         sweep_token,
         table_grants,
-        continuous
+        continuous,
+        saved_copies
     }
 );
 message!(state::SweepToken = pb::SweepToken { current, previous } or default);
@@ -102,6 +103,7 @@ oneof!(state::Command = pb::Command in command {
     ReplaceSweepToken { expected, next },
     Continuous { by, change },
     StoreContinuousStatuses { statuses },
+    SavedCopies(value),
 });
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {

@@ -60,6 +60,10 @@ impl Parser<'_> {
         if !any || self.at(TokenKind::Word) {
             return Err(self.no_option(OptionPlace::Alter));
         }
+        let has_period = changes.iter().any(|change| matches!(change, DatabaseChange::WalFsyncPeriodMs(_)));
+        if changes.contains(&DatabaseChange::WalLevel(2)) && !has_period {
+            changes.push(DatabaseChange::WalFsyncPeriodMs(0));
+        }
         Ok(Statement::AlterDatabase { name, changes })
     }
 }

@@ -106,7 +106,13 @@ pub fn row(meter: TableUid, number: i64, time_ms: i64) -> WriteRequest {
 /// Deletes the recent rows in the slot of the even `number`.
 pub fn delete_slot(meter: TableUid, number: i64) -> DeleteRequest {
     let range = TimeRange { first: recent_ms(number), last_inclusive: recent_ms(number + 1) };
-    DeleteRequest { target: DeleteTarget::Stable(meter), range, origin: Origin::Client, fence: None }
+    DeleteRequest {
+        target: DeleteTarget::Stable(meter),
+        range,
+        origin: Origin::Client,
+        fence: None,
+        ack: vnode::Ack::Durable,
+    }
 }
 
 /// The rows of one replica.

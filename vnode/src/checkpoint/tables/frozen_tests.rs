@@ -44,7 +44,13 @@ async fn write_vnode(dir: &Path) -> String {
     send(&vnode, 2, &generated("b", 0, &[4])).await.unwrap();
     vnode.flush().await.unwrap();
     let target = DeleteTarget::Table("a".into());
-    let delete = DeleteRequest { target, range: TimeRange::ALL, origin: Origin::Client, fence: None };
+    let delete = DeleteRequest {
+        target,
+        range: TimeRange::ALL,
+        origin: Origin::Client,
+        fence: None,
+        ack: crate::Ack::Durable,
+    };
     let attempt = ChangeAttempt { id: WriteId { producer: 9, sequence: 1 }, number: 0 };
     vnode.delete_once(attempt, delete).await.unwrap();
     vnode.close().await.unwrap();

@@ -103,7 +103,8 @@ impl Fixture {
 
     pub(super) async fn delete(&self, table: &str, range: TimeRange) {
         let target = DeleteTarget::Table(table.into());
-        let request = DeleteRequest { target, range, origin: Origin::Client, fence: None };
+        let request =
+            DeleteRequest { target, range, origin: Origin::Client, fence: None, ack: crate::Ack::Durable };
         self.probe(table).vnode.delete(request).await.unwrap();
     }
 

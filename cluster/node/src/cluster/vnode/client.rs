@@ -20,8 +20,8 @@ use stored_types::Protobuf;
 use vnode::changes::{ChangeBatch, ChangesRequest};
 use vnode::subscribe::{DropLosses, RowPosition, RowSearch, Since, SubscribeRequest};
 use vnode::{
-    CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, TableDdl,
-    WriteRequest,
+    Ack, CommitRequest, DeleteOutcome, DeleteRequest, Fence, GroupOffsets, RowCommit, RowOffset, SyncRequest,
+    TableDdl, WriteRequest,
 };
 
 use super::change::Change;
@@ -30,7 +30,7 @@ use super::failover::is_leader_lost;
 use super::handle::ClusterVnode;
 use super::loss_messages::{ConfirmDropReply, DropLossesRequest, IntactFromReply, IntactFromRequest};
 use super::reader::ClusterReader;
-use super::request::Call;
+use super::request::{Call, SyncReply};
 use super::router::no_vgroup;
 use super::row_reader::ClusterRowReader;
 use super::service::{catch_up, inspect_bucket};
@@ -118,7 +118,19 @@ impl VnodeClient for ClusterVnode {
             if !self.takes_writes {
                 return Err(Error::with(Code::VgroupSplit, format_args!("vgroup={}", self.vgroup)));
             }
-            self.writes.begin(request).await
+            match request.ack {
+                Ack::Durable => self.writes.begin(request).await,
+                Ack::Applied => self.unsynced_writes.begin(request).await,
+            }
+        })
+    }
+
+    fn sync(&self, request: SyncRequest) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move {
+                Ok(Protobuf(SyncReply { is_intact: vnode.sync(request).await? }))
+            };
+            Ok(self.on_leader(|| Ok(Call::Sync(Protobuf(request))), local).await?.0.is_intact)
         })
     }
 
@@ -139,7 +151,8 @@ impl VnodeClient for ClusterVnode {
             let local = |vnode: Arc<LocalVnode>| async move {
                 vnode.writable()?.delete_once(change.attempt(), request.clone()).await
             };
-            let call = || Ok(Call::Delete(change.attempt(), request.clone()));
+            let kind = if request.ack == Ack::Applied { Call::DeleteUnsynced } else { Call::Delete };
+            let call = || Ok(kind(change.attempt(), request.clone()));
             change.conclude(self.send(Some(change), call, local).await)
         })
     }
@@ -289,8 +302,10 @@ impl VnodeClient for ClusterVnode {
         Box::pin(async move {
             let commits = &commits;
             let local = |vnode: Arc<LocalVnode>| async move { vnode.commit(commits.clone()).await };
+            let is_unsynced = !commits.is_empty() && commits.iter().all(|commit| commit.ack == Ack::Applied);
+            let kind = if is_unsynced { Call::CommitUnsynced } else { Call::Commit };
             // A repeated commit is recognized by its sequence number.
-            self.on_leader(|| Ok(Call::Commit(commits.clone())), local).await
+            self.on_leader(|| Ok(kind(commits.clone())), local).await
         })
     }
 

@@ -19,6 +19,8 @@ pub(super) struct ClusterVnode {
     pub peers: Arc<Peers>,
     pub vnodes: Arc<Vnodes>,
     pub writes: Arc<Pipeline>,
+    /// For the writes with `Ack::Applied`. Answers come in order, so in `writes` they would wait for the fsyncs of others.
+    pub unsynced_writes: Arc<Pipeline>,
     pub changes: Arc<ChangeIds>,
     /// False if the vgroup was already split when this client was made. The children may not know its pipeline.
     pub takes_writes: bool,

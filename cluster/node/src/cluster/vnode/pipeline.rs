@@ -15,7 +15,7 @@ use routing::PendingWrite;
 use routing::layout::{divide_write, join_writes};
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
-use vnode::{WriteId, WriteOutcome, WriteRequest};
+use vnode::{Ack, WriteId, WriteOutcome, WriteRequest};
 
 use super::failover::{BACKOFF, TIMEOUT};
 use super::router::Routes;
@@ -44,6 +44,8 @@ pub(super) struct Pipeline {
     routes: Weak<Routes>,
     database: DatabaseId,
     vgroup: VgroupId,
+    /// That of all its writes.
+    ack: Ack,
     /// The pipelines of the database's split vgroups, oldest first. They may still hold writes for this one.
     predecessors: Vec<Weak<Self>>,
     /// Held from numbering a write until it is on the link.
@@ -60,6 +62,7 @@ impl Pipeline {
         routes: Weak<Routes>,
         database: DatabaseId,
         vgroup: VgroupId,
+        ack: Ack,
         predecessors: Vec<Weak<Self>>,
     ) -> Self {
         Self {
@@ -68,6 +71,7 @@ impl Pipeline {
             routes,
             database,
             vgroup,
+            ack,
             predecessors,
             turn: tokio::sync::Mutex::default(),
             window: Arc::new(Semaphore::new(WINDOW_BYTES)),
@@ -271,7 +275,7 @@ impl Pipeline {
             if leader == self.peers.id() {
                 return Ok(Link::Local { term: self.vnodes.get(self.vgroup)?.serving_term()? });
             }
-            let (sender, replies) = write_stream::open(&self.peers, leader, self.vgroup).await?;
+            let (sender, replies) = write_stream::open(&self.peers, leader, self.vgroup, self.ack).await?;
             // The task ends with the stream, which ends when the link is dropped.
             let (peers, pipeline) = (Arc::clone(&self.peers), Arc::downgrade(self));
             tokio::spawn(async move {

@@ -6,7 +6,8 @@ use model::{DnodeId, Origin, Result, TableUid, TopicId, TypeCheck, Version, Vgro
 use query::source::TimeRange;
 use routing::{GroupPosition, Maintenance};
 use serde::{Deserialize, Serialize};
-use stored_types::Protobuf;
+use stored_types::pb::calls as pb;
+use stored_types::{HasMessage, Protobuf, message};
 use tokio::sync::mpsc;
 use vnode::changes::ChangesRequest;
 use vnode::subscribe::{DropLosses, RowSearch, SubscribeRequest};
@@ -92,6 +93,12 @@ pub(super) enum Call {
     ChildrenByDigest(Protobuf<DigestCall>),
     /// The reply is a `Matches` message.
     MatchingChildren(Protobuf<vnode::MatchRequest>),
+    /// The reply is a [`SyncReply`].
+    Sync(Protobuf<vnode::SyncRequest>),
+    /// As `Delete`, with `Ack::Applied`.
+    DeleteUnsynced(ChangeAttempt, DeleteRequest),
+    /// As `Commit`, with `Ack::Applied`.
+    CommitUnsynced(Vec<CommitRequest>),
 }
 
 /// The first message of a stream, sent with its vgroup.
@@ -105,6 +112,19 @@ pub(super) enum Open {
         log_end: Version,
     },
     Rows(TopicId),
+    /// As `Writes`, with `Ack::Applied`.
+    UnsyncedWrites,
+}
+
+#[derive(Debug)]
+pub(super) struct SyncReply {
+    pub is_intact: bool,
+}
+
+message!(SyncReply = pb::SyncReply { is_intact });
+
+impl HasMessage for SyncReply {
+    type Message = pb::SyncReply;
 }
 
 /// Opens a stream. It stays open while the sender lives, which queues up to `capacity` further messages.

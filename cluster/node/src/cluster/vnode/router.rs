@@ -8,6 +8,7 @@ use mnode::Metadata;
 use model::{Code, Error, Result, VgroupId};
 use parking_lot::RwLock;
 use routing::{VnodeClient, VnodeRouter};
+use vnode::Ack;
 
 use super::change::ChangeIds;
 use super::handle::ClusterVnode;
@@ -75,19 +76,23 @@ impl Routes {
         let metadata = self.peers.metadata();
         let layout = &metadata.catalog().database_of(vgroup).ok_or_else(|| no_vgroup(vgroup))?.info;
         clients.retain(|&vgroup, client| {
-            metadata.placement(vgroup).is_some() || Arc::strong_count(client) > 1 || !client.writes.is_idle()
+            let is_idle = client.writes.is_idle() && client.unsynced_writes.is_idle();
+            metadata.placement(vgroup).is_some() || Arc::strong_count(client) > 1 || !is_idle
         });
         let split = clients.range(..vgroup).filter(|(older, client)| {
             client.writes.database() == layout.id && !layout.vgroups.contains(older)
         });
         let predecessors = split.map(|(_, client)| Arc::downgrade(&client.writes)).collect();
         let (peers, vnodes) = (Arc::clone(&self.peers), Arc::clone(&self.vnodes));
-        let routes = Arc::downgrade(self);
-        let writes =
-            Pipeline::new(Arc::clone(&peers), Arc::clone(&vnodes), routes, layout.id, vgroup, predecessors);
-        let takes_writes = layout.vgroups.contains(&vgroup);
-        let (writes, changes) = (Arc::new(writes), Arc::clone(&self.changes));
-        let client = Arc::new(ClusterVnode { vgroup, peers, vnodes, writes, changes, takes_writes });
+        let pipeline = |ack, predecessors| {
+            let (peers, vnodes, routes) = (Arc::clone(&peers), Arc::clone(&vnodes), Arc::downgrade(self));
+            Arc::new(Pipeline::new(peers, vnodes, routes, layout.id, vgroup, ack, predecessors))
+        };
+        let (writes, unsynced_writes) =
+            (pipeline(Ack::Durable, predecessors), pipeline(Ack::Applied, Vec::new()));
+        let (changes, takes_writes) = (Arc::clone(&self.changes), layout.vgroups.contains(&vgroup));
+        let client =
+            Arc::new(ClusterVnode { vgroup, peers, vnodes, writes, unsynced_writes, changes, takes_writes });
         clients.insert(vgroup, Arc::clone(&client));
         Ok(client)
     }

@@ -12,12 +12,12 @@ use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
 use store::BucketKey;
 use stored_types::Protobuf;
-use vnode::InspectedFile;
+use vnode::{Ack, DeleteRequest, InspectedFile};
 
 use super::digest_messages::{DigestCall, DigestReply};
 use super::failover::Messages;
 use super::loss_messages::{ConfirmDropReply, IntactFromReply};
-use super::request::{Call, Open};
+use super::request::{Call, Open, SyncReply};
 use super::write_stream::Fences;
 use super::{compaction, remote_sizes, row_stream, topic_failures, topic_stream, write_stream};
 use crate::cluster::wire::{PeerHandler, decode, encode};
@@ -58,6 +58,13 @@ impl PeerHandler for VnodeService {
                 Call::Delete(attempt, request) => {
                     encode(&vnode.writable()?.delete_once(attempt, request).await?)
                 }
+                Call::DeleteUnsynced(attempt, request) => {
+                    let request = DeleteRequest { ack: Ack::Applied, ..request };
+                    encode(&vnode.writable()?.delete_once(attempt, request).await?)
+                }
+                Call::Sync(Protobuf(request)) => {
+                    encode(&Protobuf(SyncReply { is_intact: vnode.sync(request).await? }))
+                }
                 Call::ReserveTimes(requests) => encode(&vnode.reserve_times(requests).await?),
                 Call::LookupTables(names) => {
                     encode(&vnode.lookup_tables(&Vec::from_iter(names.iter().map(String::as_str))).await?)
@@ -80,6 +87,10 @@ impl PeerHandler for VnodeService {
                 Call::Since(time_ns) => encode(&vnode.since(time_ns).await?),
                 Call::FindRow(search) => encode(&vnode.find_row(search).await?),
                 Call::Commit(commits) => encode(&vnode.commit(commits).await?),
+                Call::CommitUnsynced(mut commits) => {
+                    commits.iter_mut().for_each(|commit| commit.ack = Ack::Applied);
+                    encode(&vnode.commit(commits).await?)
+                }
                 Call::Offsets { group, topics } => encode(&vnode.offsets(&group, &topics).await?),
                 Call::CommitRows(commits) => encode(&vnode.commit_rows(commits).await?),
                 Call::RowOffsets { group, topics } => encode(&vnode.row_offsets(&group, &topics).await?),
@@ -131,7 +142,10 @@ impl PeerHandler for VnodeService {
             let (vgroup, open): (VgroupId, Open) = decode(&first?)?;
             let vnode = self.vnodes.client(vgroup)?;
             match open {
-                Open::Writes => write_stream::serve(vnode, self.fences.get(from, vgroup), requests).await,
+                Open::Writes => write_stream::serve(vnode, Ack::Durable, &self.fences, from, requests).await,
+                Open::UnsyncedWrites => {
+                    write_stream::serve(vnode, Ack::Applied, &self.fences, from, requests).await
+                }
                 Open::Topic(request) => {
                     topic_stream::serve(&vnode, Arc::clone(self.vnodes.clock()), request, requests).await
                 }

@@ -11,7 +11,7 @@ use futures::StreamExt as _;
 use model::{Code, DnodeId, Error, Result, VgroupId};
 use routing::PendingWrite;
 use tokio::sync::{Mutex, mpsc};
-use vnode::{WriteOutcome, WriteRequest};
+use vnode::{Ack, WriteOutcome, WriteRequest};
 
 use super::failover::{Messages, TIMEOUT, next_reply, term_end};
 use super::request::{Open, open_stream};
@@ -43,8 +43,13 @@ pub(super) async fn open(
     peers: &Peers,
     leader: DnodeId,
     vgroup: VgroupId,
+    ack: Ack,
 ) -> Result<(WriteSender, WriteReplies)> {
-    let (requests, mut replies) = open_stream(peers, leader, vgroup, &Open::Writes, WRITES_MAX).await?;
+    let open = match ack {
+        Ack::Durable => Open::Writes,
+        Ack::Applied => Open::UnsyncedWrites,
+    };
+    let (requests, mut replies) = open_stream(peers, leader, vgroup, &open, WRITES_MAX).await?;
     next_reply(peers, vgroup, leader, &mut replies).await?;
     let (sender, unanswered) = mpsc::channel(WRITES_MAX);
     Ok((WriteSender { requests, unanswered: sender }, WriteReplies { vgroup, leader, replies, unanswered }))
@@ -94,19 +99,19 @@ impl WriteReplies {
     }
 }
 
-/// Holds the number of the newest stream from one node to one vgroup.
+/// Holds the number of the newest stream of one kind from one node to one vgroup.
 type Fence = Arc<Mutex<u64>>;
 
 /// A node that reconnects resends its writes. Without a fence, those still buffered in its old stream could be queued
 /// after newer ones.
 #[derive(Default)]
-pub(super) struct Fences(parking_lot::Mutex<BTreeMap<(DnodeId, VgroupId), Fence>>);
+pub(super) struct Fences(parking_lot::Mutex<BTreeMap<(DnodeId, VgroupId, Ack), Fence>>);
 
 impl Fences {
-    pub(super) fn get(&self, from: DnodeId, vgroup: VgroupId) -> Fence {
+    fn get(&self, from: DnodeId, vgroup: VgroupId, ack: Ack) -> Fence {
         let mut fences = self.0.lock();
         fences.retain(|_, fence| Arc::strong_count(fence) > 1);
-        Arc::clone(fences.entry((from, vgroup)).or_default())
+        Arc::clone(fences.entry((from, vgroup, ack)).or_default())
     }
 }
 
@@ -114,19 +119,26 @@ impl Fences {
 struct Receiver {
     vnode: Arc<LocalVnode>,
     term: u64,
+    ack: Ack,
     fence: Fence,
     number: u64,
 }
 
-pub(super) async fn serve(vnode: Arc<LocalVnode>, fence: Fence, requests: Messages) -> Result<Messages> {
-    let term = vnode.writable()?.serving_term()?;
+pub(super) async fn serve(
+    vnode: Arc<LocalVnode>,
+    ack: Ack,
+    fences: &Fences,
+    from: DnodeId,
+    requests: Messages,
+) -> Result<Messages> {
+    let (term, fence) = (vnode.writable()?.serving_term()?, fences.get(from, vnode.0.vgroup(), ack));
     let number = {
         let mut newest = fence.lock().await;
         *newest += 1;
         *newest
     };
     let requests = requests.take_until(term_end(&vnode.0, term)).boxed();
-    let receiver = Receiver { vnode, term, fence, number };
+    let receiver = Receiver { vnode, term, ack, fence, number };
     let queued = futures::stream::unfold(Some((receiver, requests)), |state| async {
         let (receiver, mut requests) = state?;
         let pending = receiver.begin(requests.next().await?.ok()?).await;
@@ -145,6 +157,6 @@ impl Receiver {
         if *newest != self.number {
             return Err(Error::not_leader(self.vnode.0.vgroup().0, None));
         }
-        self.vnode.begin_write_in(self.term, id, &request).await
+        self.vnode.begin_write_in(self.term, id, &WriteRequest { ack: self.ack, ..request }).await
     }
 }

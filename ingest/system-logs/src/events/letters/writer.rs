@@ -43,7 +43,7 @@ impl SystemLogs {
             self.note_stored_letters(owner, bytes).await;
         }
         if let Some(database) = written {
-            self.writer.sync(database).await?;
+            self.engine.sync_database(database).await?;
         }
         Ok(())
     }

@@ -33,7 +33,7 @@ struct Fixture {
 async fn open(dir: &Path, vnodes: &Arc<FakeVnodes>, replication: raft::Replication) -> Mnode {
     let options = MnodeOptions {
         password_cost: PasswordCost { memory_kib: 8, passes: 1 },
-        fsync: raft::Fsync::Never,
+        fsync: raft::Fsync::Every { period_ms: u32::MAX },
         replication,
         ..MnodeOptions::new(dir)
     };
