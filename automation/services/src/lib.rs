@@ -19,7 +19,7 @@ pub use mqtt_state::{
     PersistentSessions, PreviewColumn, PreviewRow, Publisher, QueuedMessage, RetainedCopy, SessionCatalog,
     SessionLink, SessionProgress, SessionTerms, TopicForm, is_device_api, is_thingsboard_topic,
 };
-pub use row_writer::DEVICE_TAG;
+pub use row_writer::{DEVICE_TAG, Written};
 pub use rule_state::{
     AlarmCount, AlarmFilter, AlertSupervisor, ChainChange, ChainEdit, ChainSnapshot, ImportOptions,
     ImportedChain, ListedAlarm, ListedAlert, NewNode, NodeConnection, RuleState,

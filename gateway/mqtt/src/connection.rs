@@ -115,8 +115,8 @@ impl Connection {
             if let Some(refusal) = self.registration.mailbox.watch(cx.waker()) {
                 self.session.close(End::Closed(refusal));
             }
-            let stored = |results| self.session.stored(results);
-            has_progressed |= self.writes.poll(cx, &self.state, &self.peer.publisher, now.instant, stored);
+            has_progressed |=
+                self.writes.poll(cx, &self.state, &self.peer.publisher, now.instant, &mut self.session);
             let request = self.session.advance(now.instant, &mut effects);
             self.apply(effects, output_position);
             self.deliver(cx, now);

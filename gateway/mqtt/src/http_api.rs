@@ -169,7 +169,7 @@ impl Api {
             (vec![Arc::new(message(gateway, topic, body.to_vec()))], Arc::new(Notify::new()));
         let queueing =
             gateway.services.mqtt.store().submit_until(publisher, messages, false, Arc::clone(&stop));
-        let mut stored = pin!(queueing.flatten());
+        let mut stored = pin!(queueing.flatten().flatten());
         let results = match timeout(self.settings.timeout(), stored.as_mut()).await {
             Ok(results) => results,
             // Rows that are queued already will be stored, so a resend would double them.

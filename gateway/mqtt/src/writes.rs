@@ -14,14 +14,14 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use model::mqtt::Message;
 use model::{Code, Result};
-use services::{Outcomes, Publisher};
+use services::{Outcomes, Publisher, Written};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::packet::{Connect, Version};
 use super::peer::Peer;
 use super::resends::{FirstCopy, store_missing};
-use super::session::{Effects, Unacknowledged};
+use super::session::{Effects, Session, Unacknowledged};
 use super::state::State;
 
 /// How long after its deadline a client waits for queued messages. The limit lets it leave a node whose disk hangs.
@@ -29,11 +29,15 @@ pub(super) const GRACE: Duration = Duration::from_mins(1);
 
 #[derive(Default)]
 pub(super) struct Writes {
+    /// Subscribers have these, and the client's answers wait for the disk.
+    syncing: VecDeque<(Written, Batch)>,
     queued: VecDeque<(Outcomes, Batch)>,
     /// The newest batch, while it waits for room in the store's queue, or for the first copies of its resends.
     waiting: Option<(BoxFuture<'static, Outcomes>, Batch)>,
-    /// For the messages that are resends or have timed out, until they are forwarded.
-    copies: Vec<(Arc<Message>, FirstCopy)>,
+    /// For the messages that are resends, until they are forwarded.
+    copies: Copies,
+    /// For the messages that have timed out, or whose sync has failed.
+    late: Copies,
     /// Whether the client continues its session, so that a message with DUP may be a resend.
     is_continued: bool,
     /// Whether a later connection can continue the session.
@@ -44,8 +48,12 @@ pub(super) struct Writes {
     grace: Duration,
 }
 
+type Copies = Vec<(Arc<Message>, FirstCopy)>;
+
 struct Batch {
     messages: Vec<Arc<Message>>,
+    /// Which of them are written. Empty until the store has said so.
+    written: Vec<bool>,
     /// Ends its waiting.
     stop: Arc<Notify>,
     is_stopped: bool,
@@ -82,7 +90,9 @@ impl Writes {
     /// Whether the store is full, or has stopped messages that later ones must not overtake. The connection reads nothing
     /// meanwhile.
     pub fn is_waiting(&self) -> bool {
-        self.waiting.is_some() || self.queued.back().is_some_and(|(_, batch)| batch.is_stopped)
+        let queued = self.queued.back().map(|(_, batch)| batch);
+        let newest = queued.or_else(|| self.syncing.back().map(|(_, batch)| batch));
+        self.waiting.is_some() || newest.is_some_and(|batch| batch.is_stopped)
     }
 
     /// For a connection that ends. Its will and its successor must not wait beyond the timeout.
@@ -115,8 +125,13 @@ impl Writes {
             }
         }
         let deadline = now + state.settings.timeout();
-        let batch =
-            Batch { messages: messages.clone(), stop: Arc::clone(&stop), is_stopped: false, deadline };
+        let batch = Batch {
+            messages: messages.clone(),
+            written: Vec::new(),
+            stop: Arc::clone(&stop),
+            is_stopped: false,
+            deadline,
+        };
         let queueing = if copies.is_empty() {
             state.store.submit_until(&peer.publisher, messages, has_reason_codes, stop)
         } else {
@@ -128,16 +143,15 @@ impl Writes {
         self.waiting = Some((queueing, batch));
     }
 
-    /// Passes the results of finished batches to `stored`, in order. Returns whether anything has changed.
+    /// Passes the results of written and finished batches to `session`, in order. Returns whether anything has changed.
     pub fn poll(
         &mut self,
         cx: &mut Context<'_>,
         state: &State,
         publisher: &Publisher,
         now: Instant,
-        mut stored: impl FnMut(Vec<Result<()>>),
+        session: &mut Session,
     ) -> bool {
-        let timed_out = |batch: &Batch| vec![Err(state.timed_out()); batch.messages.len()];
         let mut has_changed = self.poll_waiting(cx);
         // The timeout is for one step of the store, however many steps the newest batch needs.
         let waiting = self.waiting.as_mut().map(|(_, batch)| batch);
@@ -146,20 +160,39 @@ impl Writes {
         {
             newest.deadline = now + state.settings.timeout();
         }
-        while let Some((queued, batch)) = self.queued.front_mut() {
-            let polled = queued.poll_unpin(cx);
+        while let Some((outcomes, _)) = self.queued.front_mut()
+            && let Poll::Ready(written) = outcomes.poll_unpin(cx)
+            && let Some((_, mut batch)) = self.queued.pop_front()
+        {
+            batch.written.extend(written.results.iter().map(Result::is_ok));
+            session.written(&batch.written);
+            self.syncing.push_back((written, batch));
+            has_changed = true;
+        }
+        while let Some((written, batch)) = self.syncing.front_mut() {
+            let polled = written.poll_unpin(cx);
             if polled.is_pending() && now < batch.deadline + self.grace {
                 return has_changed;
             }
-            let Some((outcomes, batch)) = self.queued.pop_front() else { break };
+            let Some((written, batch)) = self.syncing.pop_front() else { break };
             match polled {
-                Poll::Ready(results) => stored(batch.explain(state, results)),
-                Poll::Pending => {
-                    stored(timed_out(&batch));
-                    self.follow(&batch, outcomes);
+                Poll::Ready(results) => {
+                    self.note_failed_syncs(&batch, &results);
+                    session.stored(batch.explain(state, results));
                 }
+                Poll::Pending => self.time_out(state, session, &batch, written.boxed()),
             }
             has_changed = true;
+        }
+        self.syncing.shrink_to(4);
+        let grace = self.grace;
+        if let Some((outcomes, batch)) = self.queued.pop_front_if(|(_, batch)| now >= batch.deadline + grace)
+        {
+            self.time_out(state, session, &batch, outcomes.flatten().boxed());
+            return true;
+        }
+        if !self.queued.is_empty() {
+            return has_changed;
         }
         self.queued.shrink_to(4);
         if let Some((_, batch)) = &mut self.waiting
@@ -170,32 +203,43 @@ impl Writes {
             batch.is_stopped = true;
             has_changed = true;
         }
-        let grace = self.grace;
         if let Some((queueing, batch)) = self.waiting.take_if(|(_, batch)| now >= batch.deadline + grace) {
-            stored(timed_out(&batch));
-            self.follow(&batch, queueing.flatten().boxed());
+            self.time_out(state, session, &batch, queueing.flatten().flatten().boxed());
             has_changed = true;
         }
         has_changed
     }
 
-    /// Keeps track of a batch that has timed out. Its queued rows are still stored.
-    fn follow(&mut self, batch: &Batch, outcomes: Outcomes) {
-        for (message, late) in FirstCopy::of_batch(&batch.messages, outcomes) {
-            let earlier = self.take_copy(&message).filter(|copy| !copy.has_failed());
-            self.copies.push((message, earlier.unwrap_or(late)));
+    /// Subscribers have these messages, so their resends are only stored.
+    fn note_failed_syncs(&mut self, batch: &Batch, results: &[Result<()>]) {
+        for ((message, is_written), result) in batch.messages.iter().zip(&batch.written).zip(results) {
+            if *is_written && result.is_err() && message.qos > 0 {
+                self.late.push((Arc::clone(message), FirstCopy::Unsynced));
+            }
         }
     }
 
-    fn take_copy(&mut self, message: &Arc<Message>) -> Option<FirstCopy> {
-        let position = self.copies.iter().position(|(known, _)| Arc::ptr_eq(known, message))?;
-        Some(self.copies.swap_remove(position).1)
+    /// Fails a batch, and keeps track of it. Its queued rows are still stored.
+    fn time_out(
+        &mut self,
+        state: &State,
+        session: &mut Session,
+        batch: &Batch,
+        outcomes: BoxFuture<'static, Vec<Result<()>>>,
+    ) {
+        session.written(&vec![false; batch.messages.len() - batch.written.len()]);
+        session.stored(vec![Err(state.timed_out()); batch.messages.len()]);
+        for (message, late) in FirstCopy::of_batch(&batch.messages, &batch.written, outcomes) {
+            let earlier = if late.is_forwarded() { None } else { take_copy(&mut self.copies, &message) };
+            self.late.push((message, earlier.filter(|copy| !copy.has_failed()).unwrap_or(late)));
+        }
     }
 
-    /// Removes the stored `messages` whose first copies have already reached the subscribers.
+    /// Removes the written `messages` whose first copies have already reached the subscribers.
     pub fn skip_forwarded(&mut self, messages: &mut Vec<Arc<Message>>) {
         if !self.copies.is_empty() {
-            messages.retain(|message| !matches!(self.take_copy(message), Some(FirstCopy::Forwarded)));
+            messages
+                .retain(|message| !take_copy(&mut self.copies, message).is_some_and(|it| it.is_forwarded()));
             self.copies.shrink_to(self.copies.len() * 2);
         }
     }
@@ -208,8 +252,10 @@ impl Writes {
         if self.has_moved_on {
             state.resends.forget(&peer.name);
         }
+        self.late.append(&mut self.copies);
         for Unacknowledged { id, message, is_stored } in messages {
-            let copy = if is_stored { Some(FirstCopy::Forwarded) } else { self.take_copy(&message) };
+            let copy =
+                if is_stored { Some(FirstCopy::Forwarded) } else { take_copy(&mut self.late, &message) };
             if let Some(copy) = copy {
                 state.resends.remember(&peer.name, id, message, copy, now);
             }
@@ -236,10 +282,16 @@ impl Writes {
 
     /// When the oldest batch is stopped or times out.
     pub fn deadline(&self) -> Option<Instant> {
-        if let Some((_, batch)) = self.queued.front() {
+        let syncing = self.syncing.front().map(|(_, batch)| batch);
+        if let Some(batch) = syncing.or_else(|| self.queued.front().map(|(_, batch)| batch)) {
             return Some(batch.deadline + self.grace);
         }
         let (_, batch) = self.waiting.as_ref()?;
         Some(if batch.is_stopped { batch.deadline + self.grace } else { batch.deadline })
     }
+}
+
+fn take_copy(copies: &mut Copies, message: &Arc<Message>) -> Option<FirstCopy> {
+    let position = copies.iter().position(|(known, _)| Arc::ptr_eq(known, message))?;
+    Some(copies.swap_remove(position).1)
 }

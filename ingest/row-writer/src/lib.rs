@@ -20,7 +20,7 @@ mod writer;
 
 pub use bound::{Bound, device_series, normal_owner};
 pub use chains::{ChainTable, SchemaOwner, Telemetry, device_originator};
-pub use receipt::{Receipt, Stored, Ticket, is_bad_content};
+pub use receipt::{Receipt, Stored, Ticket, Written, is_bad_content};
 pub use settings::IngestSettings;
 pub use writer::{
     Binding, DEVICE_TAG, Destination, DryRun, Naming, Reservation, RowWriter, SavedTags, Table, is_child_of,

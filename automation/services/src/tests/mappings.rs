@@ -27,7 +27,7 @@ async fn publish(f: &Fixture, topic: &str, payload: &str) {
     };
     let stored =
         f.services.mqtt.store().submit(&crate::MqttClient::Anonymous.publisher(), vec![Arc::new(message)]);
-    stored.await.await.remove(0).unwrap();
+    stored.await.await.await.remove(0).unwrap();
 }
 
 /// The cells of each row, joined by commas. NULL is empty.

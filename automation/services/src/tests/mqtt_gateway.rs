@@ -35,7 +35,7 @@ impl<'a> Connection<'a> {
     /// As one batch, which must be acknowledged.
     async fn publish(&self, all: &[(&str, &str)]) {
         let messages = all.iter().map(|(topic, payload)| Arc::new(self.message(topic, payload))).collect();
-        let results = self.db.services.mqtt.store().submit(&self.publisher, messages).await.await;
+        let results = self.db.services.mqtt.store().submit(&self.publisher, messages).await.await.await;
         results.into_iter().for_each(Result::unwrap);
     }
 

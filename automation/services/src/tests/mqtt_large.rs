@@ -33,6 +33,7 @@ async fn publish(f: &Fixture, message: Message) -> Message {
         .submit(&publisher, vec![Arc::new(message.clone())])
         .await
         .await
+        .await
         .remove(0)
         .unwrap();
     message

@@ -33,7 +33,7 @@ impl Device {
 
     async fn submit(&self, messages: impl IntoIterator<Item = Message>) -> Vec<Result<()>> {
         let messages = messages.into_iter().map(Arc::new).collect();
-        self.db.services.mqtt.store().submit(&self.publisher, messages).await.await
+        self.db.services.mqtt.store().submit(&self.publisher, messages).await.await.await
     }
 
     /// As one batch, which must be acknowledged.

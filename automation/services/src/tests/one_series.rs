@@ -38,7 +38,7 @@ impl Fixture {
             })
         };
         let stored = self.services.mqtt.store().submit(&publisher, payloads.iter().map(message).collect());
-        stored.await.await.into_iter().for_each(Result::unwrap);
+        stored.await.await.await.into_iter().for_each(Result::unwrap);
     }
 
     async fn write_line(&self, line: String) {

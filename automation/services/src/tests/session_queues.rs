@@ -38,7 +38,7 @@ async fn publish(db: &Fixture, payloads: &[&str]) {
     };
     let messages = Vec::from_iter(payloads.iter().map(message));
     let outcomes = db.services.mqtt.store().submit(&MqttClient::Anonymous.publisher(), messages).await;
-    outcomes.await.into_iter().for_each(Result::unwrap);
+    outcomes.await.await.into_iter().for_each(Result::unwrap);
 }
 
 /// The payloads that the session has in its queue.
@@ -91,7 +91,7 @@ async fn a_retained_message_is_stored_before_it_is_queued_and_is_not_overtaken()
             Message { topic: "t".into(), payload, qos: 1, retain, received_ns, ..Message::default() };
         store.submit(&publisher, vec![Arc::new(message)])
     };
-    submit("old", true).await.await.into_iter().for_each(Result::unwrap);
+    submit("old", true).await.await.await.into_iter().for_each(Result::unwrap);
     let old = store.retained(&"t".parse().unwrap()).await.unwrap().remove(0);
     assert_eq!(store.replacement(&old).await.unwrap(), None);
 
@@ -101,11 +101,11 @@ async fn a_retained_message_is_stored_before_it_is_queued_and_is_not_overtaken()
     assert_eq!(store.replacement(&old).await.unwrap().unwrap().payload, b"new");
     assert_eq!(store.replacement(&first).await.unwrap(), None);
     for outcome in outcomes {
-        outcome.await.into_iter().for_each(Result::unwrap);
+        outcome.await.await.into_iter().for_each(Result::unwrap);
     }
 
     // Clearing the topic replaces its message too.
-    submit("", true).await.await.into_iter().for_each(Result::unwrap);
+    submit("", true).await.await.await.into_iter().for_each(Result::unwrap);
     assert!(store.replacement(&first).await.unwrap().unwrap().payload.is_empty());
     leave(opened).await;
     assert_eq!(backlog(&db, "a").await, ["new", "plain", ""]);

@@ -19,7 +19,7 @@ use futures::future::{BoxFuture, Shared, ready};
 use model::mqtt::Message;
 use model::{Code, Error, Result};
 use parking_lot::Mutex;
-use services::Outcomes;
+use services::{Outcomes, Written};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -35,7 +35,9 @@ const BYTES_MAX: usize = 32 << 20;
 pub(super) enum FirstCopy {
     /// It is stored, and subscribers have it.
     Forwarded,
-    /// It has timed out, and may still be stored. Subscribers get its resend.
+    /// Subscribers have it, but it may be lost.
+    Unsynced,
+    /// It has timed out, and may still be stored.
     Late(LateWrite),
 }
 
@@ -46,13 +48,20 @@ pub(super) struct LateWrite {
     /// Says which messages of the batch are stored. Dropping the last clone ends the task that waits for that.
     batch: Shared<BoxFuture<'static, Arc<[bool]>>>,
     index: usize,
+    /// If not, subscribers get its resend.
+    is_forwarded: bool,
     /// Its share of the batch's memory.
     bytes: usize,
 }
 
 impl FirstCopy {
-    /// Follows a batch that has timed out, and returns a first copy for each message with QoS 1 or 2.
-    pub fn of_batch(messages: &[Arc<Message>], outcomes: Outcomes) -> Vec<(Arc<Message>, Self)> {
+    /// Follows a batch that has timed out, and returns a first copy for each message with QoS 1 or 2. `forwarded` says
+    /// which of them subscribers get.
+    pub fn of_batch(
+        messages: &[Arc<Message>],
+        forwarded: &[bool],
+        outcomes: BoxFuture<'static, Vec<Result<()>>>,
+    ) -> Vec<(Arc<Message>, Self)> {
         let resendable = Vec::from_iter(messages.iter().enumerate().filter(|(_, message)| message.qos > 0));
         let total: usize = messages.iter().map(|message| message_bytes(message)).sum();
         let Some(bytes) = total.checked_div(resendable.len()) else { return Vec::new() };
@@ -65,10 +74,17 @@ impl FirstCopy {
         };
         let batch = stored.boxed().shared();
         let late = |(index, message): (usize, &Arc<Message>)| {
-            let write = LateWrite { message: Arc::clone(message), batch: batch.clone(), index, bytes };
+            let is_forwarded = forwarded.get(index) == Some(&true);
+            let write =
+                LateWrite { message: Arc::clone(message), batch: batch.clone(), index, is_forwarded, bytes };
             (Arc::clone(message), Self::Late(write))
         };
         resendable.into_iter().map(late).collect()
+    }
+
+    /// Whether subscribers have it.
+    pub const fn is_forwarded(&self) -> bool {
+        matches!(self, Self::Forwarded | Self::Unsynced | Self::Late(LateWrite { is_forwarded: true, .. }))
     }
 
     /// Whether [`store_missing`] has found that it is not stored.
@@ -79,7 +95,7 @@ impl FirstCopy {
 
     /// Waits for its outcome, and returns whether it makes the write of `resend` needless.
     async fn covers(self, resend: &Message) -> bool {
-        let Self::Late(write) = self else { return true };
+        let Self::Late(write) = self else { return matches!(self, Self::Forwarded) };
         let is_stored = write.batch.await.get(write.index) == Some(&true);
         // These sessions have the first copy in their queues, so they must not get the resend live.
         if is_stored && let Some(sessions) = write.message.queued_for.get() {
@@ -99,7 +115,7 @@ pub(super) fn store_missing(
     submit: impl FnOnce(Vec<Arc<Message>>, Arc<Notify>) -> BoxFuture<'static, Outcomes> + Send + 'static,
 ) -> BoxFuture<'static, Outcomes> {
     Box::pin(async move {
-        let mut results: Vec<Result<()>> = vec![Ok(()); messages.len()];
+        let mut written = Written::new(vec![Ok(()); messages.len()]);
         let (mut indexes, mut missing) = (Vec::new(), Vec::new());
         let find_missing = async {
             for (index, message) in messages.into_iter().enumerate() {
@@ -119,19 +135,15 @@ pub(super) fn store_missing(
             () = find_missing => false,
         };
         if is_stopped {
-            results.fill(Err(Error::of(Code::Overloaded)));
+            written.results.fill(Err(Error::of(Code::Overloaded)));
         }
         if is_stopped || missing.is_empty() {
-            return ready(results).boxed();
+            return ready(written).boxed();
         }
         let outcomes = submit(missing, stop).await;
         let merged = async move {
-            for (index, result) in indexes.into_iter().zip(outcomes.await) {
-                if let Some(slot) = results.get_mut(index) {
-                    *slot = result;
-                }
-            }
-            results
+            written.merge(&indexes, outcomes.await);
+            written
         };
         merged.boxed()
     })
@@ -225,7 +237,7 @@ impl Entries {
 impl Entry {
     fn bytes(&self) -> usize {
         let batch = match &self.copy {
-            FirstCopy::Forwarded => 0,
+            FirstCopy::Forwarded | FirstCopy::Unsynced => 0,
             FirstCopy::Late(write) => write.bytes,
         };
         size_of::<Self>() + self.sender.len() + message_bytes(&self.message) + batch

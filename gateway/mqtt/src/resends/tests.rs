@@ -14,7 +14,7 @@ fn message(payload: &[u8]) -> Arc<Message> {
 fn late(payloads: &[u8]) -> (Copies, oneshot::Sender<Results>) {
     let (sender, receiver) = oneshot::channel::<Results>();
     let messages = Vec::from_iter(payloads.iter().map(|byte| message(&[*byte])));
-    (FirstCopy::of_batch(&messages, receiver.map(|results| results.unwrap_or_default()).boxed()), sender)
+    (FirstCopy::of_batch(&messages, &[], receiver.map(|results| results.unwrap_or_default()).boxed()), sender)
 }
 
 fn by_index(copies: &[(Arc<Message>, FirstCopy)]) -> BTreeMap<usize, FirstCopy> {
@@ -62,13 +62,13 @@ async fn a_resend_waits_for_its_first_copy_and_is_stored_only_if_that_has_failed
     let again = Vec::from_iter(b"abc".iter().map(|byte| message(&[*byte])));
     let mut storing = store_missing(again.clone(), by_index(&copies), Arc::default(), |missing, _| {
         assert_eq!(Vec::from_iter(missing.iter().map(|message| message.payload[0])), b"bc");
-        ready(ready(vec![Ok(()), Err(Error::of(Code::NoDiskSpace))]).boxed()).boxed()
+        ready(ready(Written::new(vec![Ok(()), Err(Error::of(Code::NoDiskSpace))])).boxed()).boxed()
     });
     assert!(timeout(KEPT, &mut storing).await.is_err());
     assert!(!copies[1].1.has_failed());
 
     outcomes.send(vec![Ok(()), Err(Error::of(Code::Overloaded))]).unwrap();
-    let results = storing.await.await;
+    let results = storing.await.await.await;
     assert_eq!(Vec::from_iter(results.iter().map(Result::is_ok)), [true, true, false]);
     assert_eq!([copies[0].1.has_failed(), copies[1].1.has_failed()], [false, true]);
     assert_eq!(again[0].queued_for.get().unwrap()[..], [7]);
@@ -81,6 +81,16 @@ async fn a_resend_that_times_out_itself_stores_nothing() {
     let mut storing = store_missing(again, by_index(&copies), Arc::clone(&stop), |_, _| panic!("submitted"));
     assert!((&mut storing).now_or_never().is_none());
     stop.notify_one();
-    assert_eq!(Vec::from_iter(storing.await.await.iter().map(Result::is_ok)), [false; 2]);
+    assert_eq!(Vec::from_iter(storing.await.await.await.iter().map(Result::is_ok)), [false; 2]);
     assert!(!copies[0].1.has_failed());
+}
+
+#[tokio::test]
+async fn a_resend_after_a_failed_sync_is_stored_but_not_forwarded() {
+    let copies = BTreeMap::from([(0, FirstCopy::Unsynced)]);
+    let storing = store_missing(vec![message(b"a")], copies, Arc::default(), |_, _| {
+        ready(ready(Written::new(vec![Err(Error::of(Code::NoDiskSpace))])).boxed()).boxed()
+    });
+    assert_eq!(storing.await.await.await.remove(0).unwrap_err().code(), Code::NoDiskSpace);
+    assert!(FirstCopy::Unsynced.is_forwarded());
 }

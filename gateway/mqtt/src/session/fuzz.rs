@@ -180,6 +180,7 @@ impl Server {
         let Fixture { session, effects, now } = &mut self.f;
         for message in effects.to_store.drain(..count.min(effects.to_store.len())) {
             self.stored.extend(message.payload.last());
+            session.written(&[true]);
             session.stored(vec![Ok(())]);
         }
         assert!(session.advance(now.instant, effects).is_none());

@@ -81,11 +81,11 @@ pub(super) struct Resumed {
 /// What the caller has to do.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// To be stored. [`Session::stored`] takes the results in the same order.
+    /// To be stored. [`Session::written`] and then [`Session::stored`] take the results in the same order.
     pub to_store: Vec<Arc<Message>>,
     /// The index in `to_store` and the packet id of each message with DUP.
     pub resent: Vec<(usize, u16)>,
-    /// Stored, and to be passed to subscribers.
+    /// Written, and to be passed to subscribers.
     pub to_forward: Vec<Arc<Message>>,
     /// Refused messages, by topic.
     pub refused: Vec<(String, Refusal)>,
@@ -139,8 +139,10 @@ pub(super) enum End {
 
 #[derive(Debug)]
 enum Step {
-    /// Waits for the next result of the store.
+    /// Waits until the store has written the message.
     Store(Ack, Arc<Message>),
+    /// Subscribers have the message, unless it has failed. Waits until it is durable.
+    Sync(Ack, Arc<Message>),
     Answer(Ack, Option<Refusal>),
     Pubcomp {
         id: u16,
@@ -168,6 +170,8 @@ pub(super) struct Session {
     /// Each with the length of its packet.
     steps: VecDeque<(Step, usize)>,
     unanswered_bytes: usize,
+    /// For the next [`Step::Store`]s, whether they have succeeded.
+    written: VecDeque<bool>,
     results: VecDeque<Result<()>>,
     aliases: BTreeMap<u16, String>,
     /// The ids of QoS 2 messages whose PUBREL has not arrived.
@@ -217,6 +221,7 @@ impl Session {
             client_cert_cn: terms.client_cert_cn,
             steps: VecDeque::new(),
             unanswered_bytes: 0,
+            written: VecDeque::new(),
             results: VecDeque::new(),
             aliases: BTreeMap::new(),
             unreleased: received.clone(),
@@ -372,7 +377,29 @@ impl Session {
         Ok(())
     }
 
-    /// Takes the next results for [`Effects::to_store`].
+    /// Takes which of the next messages of [`Effects::to_store`] can be delivered.
+    pub fn written(&mut self, are_written: &[bool]) {
+        self.written.extend(are_written);
+    }
+
+    /// Passes written messages on without waiting for earlier answers. None overtakes a request, which may subscribe to it.
+    fn forward_written(&mut self, effects: &mut Effects) {
+        for (step, _) in &mut self.steps {
+            match step {
+                _ if self.written.is_empty() => break,
+                Step::Request(_) => break,
+                Step::Store(ack, message) => {
+                    if self.written.pop_front() == Some(true) {
+                        effects.to_forward.push(Arc::clone(message));
+                    }
+                    *step = Step::Sync(*ack, Arc::clone(message));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Takes the final results of the next messages that were [written](Self::written).
     pub fn stored(&mut self, results: Vec<Result<()>>) {
         self.results.extend(results);
     }
@@ -382,9 +409,16 @@ impl Session {
         if self.pings_due.take_if(|due| now >= *due).is_some() {
             self.answer_pings();
         }
+        self.forward_written(effects);
         loop {
-            if matches!(self.steps.front()?, (Step::Store(..), _)) && self.results.is_empty() {
-                return None;
+            match self.steps.front()? {
+                (Step::Store(..), _) if self.written.is_empty() => return None,
+                (Step::Store(..), _) => {
+                    self.forward_written(effects);
+                    continue;
+                }
+                (Step::Sync(..), _) if self.results.is_empty() => return None,
+                _ => {}
             }
             // Time spent waiting for the server does not count against the keep alive.
             self.active_at = now;
@@ -394,11 +428,10 @@ impl Session {
             self.is_publish_paused &= self.changes > 0;
             self.pings_due = self.pings_due.filter(|_| !self.steps.is_empty());
             match step {
-                Step::Store(ack, message) => {
+                Step::Store(ack, message) | Step::Sync(ack, message) => {
                     let result = self.results.pop_front()?;
                     self.answer(ack, &message.topic, &result, effects);
                     self.note_unacknowledged(ack, &message, result.is_ok());
-                    effects.to_forward.extend(result.is_ok().then_some(message));
                 }
                 Step::Pubcomp { id, is_known } => {
                     effects.must_save |= self.received.remove(&id);
@@ -540,6 +573,7 @@ impl Session {
         self.window.shrink();
         if self.steps.is_empty() {
             self.steps.shrink_to(IDLE_CAPACITY);
+            self.written.shrink_to(IDLE_CAPACITY);
             self.results.shrink_to(IDLE_CAPACITY);
         }
     }

@@ -55,6 +55,7 @@ impl Fixture {
 
     /// The first byte, packet id and reason code of each answer to `results`.
     pub fn answers(&mut self, results: &[Option<Code>]) -> Vec<[u8; 3]> {
+        self.session.written(&Vec::from_iter(results.iter().map(Option::is_none)));
         self.session
             .stored(results.iter().map(|code| code.map_or(Ok(()), |code| Err(Error::of(code)))).collect());
         while self.session.advance(self.now.instant, &mut self.effects).is_some() {}
@@ -91,6 +92,20 @@ fn answers_wait_for_the_store_and_keep_their_order() {
     assert_eq!(f.answers(&[None]), [[0x40, 1, 0], [0x40, 2, 0x87]]);
     assert_eq!(f.answers(&[Some(Code::StableExists), None]), [[0x40, 3, 0x83], [0x40, 4, 0]]);
     assert_eq!(f.effects.to_forward.len(), 2);
+}
+
+#[test]
+fn written_messages_are_forwarded_before_their_answers_but_not_before_a_subscribe() {
+    let mut f = Fixture::new(Version::V5, MqttSettings::default());
+    let subscribe = [0x82, 7, 0, 9, 0, 0, 1, b'a', 0];
+    f.receive(&[&publish(1, 1, b'a')[..], &publish(1, 2, b'a'), &subscribe, &publish(1, 3, b'a')].concat());
+    f.session.written(&[true; 3]);
+    assert!(f.answers(&[]).is_empty());
+    assert_eq!(f.effects.to_forward.len(), 2);
+
+    f.session.stored(vec![Ok(()); 2]);
+    assert_eq!(f.answers(&[]), [[0x40, 1, 0], [0x40, 2, 0]]);
+    assert_eq!(f.effects.to_forward.len(), 3);
 }
 
 #[test]

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use model::mqtt::Message;
 use model::{Result, VgroupId};
+use row_writer::Written;
 use tokio::sync::oneshot;
 
 use super::format::{CopyOptions, encode_message};
-use super::lane::{BATCH_BYTES, Lane, Lanes, answer_of};
+use super::lane::{BATCH_BYTES, CopiesAnswer, Lane, Lanes, answer_of};
 use super::payload_table;
 use super::protocol::{Blob, Publication, is_worth_sharing};
 use crate::session_catalog::SessionMatch;
@@ -27,7 +28,7 @@ pub(crate) struct FanOut<'a> {
 
 /// Copies that are on their way to their owners, with the indexes of their messages. Dropping it cancels nothing.
 #[derive(Default)]
-pub(crate) struct QueuedCopies(Vec<(Vec<usize>, oneshot::Receiver<Result<()>>)>);
+pub(crate) struct QueuedCopies(Vec<(Vec<usize>, oneshot::Receiver<CopiesAnswer>)>);
 
 /// The next copies for one lane.
 struct Part {
@@ -99,11 +100,15 @@ impl<'a> FanOut<'a> {
 
 impl QueuedCopies {
     /// Waits until all are written, and fails the messages that lack a copy.
-    pub async fn settle(self, results: &mut [Result<()>]) {
+    pub async fn settle(self, written: &mut Written) {
         for (indexes, answered) in self.0 {
-            let Err(error) = answer_of(answered).await else { continue };
+            let answer = answer_of(answered).await;
             for index in indexes {
-                results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
+                match (&answer, written.results.get_mut(index)) {
+                    (Ok(Some(sync)), _) => written.add_sync(index..index + 1, sync),
+                    (Err(error), Some(result)) => *result = Err(error.clone()),
+                    _ => {}
+                }
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Sends this node's changes to the owners, in order, with one batch on its way at a time.
+//! Sends this node's changes to the owners, in order, with one batch on its way at a time. On a single server, a batch
+//! does not wait for the fsync of the previous one.
 //!
 //! A session keeps its lane for as long as the process runs, so that a split cannot reorder a publisher's messages. After
 //! a split, a lane sends each batch to all successors of its vgroup.
@@ -8,15 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::FutureExt as _;
+use futures::future::{join_all, try_join_all};
 use mnode::MqttSessionId;
 use model::{Code, DatabaseInfo, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use rand::RngExt as _;
-use routing::LeaderService;
 use routing::layout::successors;
+use routing::{LeaderService, PendingSync, start_sync};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
-use vnode::{ChangeAttempt, WriteId};
+use vnode::{Ack, ChangeAttempt, SyncRequest, WriteId};
 
 use super::feeds::{Feeds, Registration};
 use super::node::Node;
@@ -83,17 +85,25 @@ struct Request {
     answer: oneshot::Sender<Result<Answer>>,
 }
 
+/// Written copies have the fsync that they still need.
+pub(super) type CopiesAnswer = Result<Option<PendingSync>>;
+
 struct Copies {
     publications: Vec<Publication>,
     room: OwnedSemaphorePermit,
-    answer: oneshot::Sender<Result<()>>,
+    answer: oneshot::Sender<CopiesAnswer>,
 }
+
+/// The answers to a batch, and the fsync that it still needs.
+type Sent = (Answers, Option<PendingSync>);
+
+type Requests = Vec<(Arc<Holder>, oneshot::Sender<Result<Answer>>)>;
 
 /// The callers that wait for the outcome of a batch.
 struct Senders {
     /// In the order of the first operations.
-    requests: Vec<(Arc<Holder>, oneshot::Sender<Result<Answer>>)>,
-    copies: Vec<(OwnedSemaphorePermit, oneshot::Sender<Result<()>>)>,
+    requests: Requests,
+    copies: Vec<(OwnedSemaphorePermit, oneshot::Sender<CopiesAnswer>)>,
 }
 
 impl Lanes {
@@ -168,7 +178,7 @@ impl Lane {
         self: &Arc<Self>,
         publications: Vec<Publication>,
         bytes: usize,
-    ) -> Result<oneshot::Receiver<Result<()>>> {
+    ) -> Result<oneshot::Receiver<CopiesAnswer>> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(ROOM_BYTES);
         let room = Arc::clone(&self.room).acquire_many_owned(bytes).await.map_err(Error::internal)?;
         let (answer, answered) = oneshot::channel();
@@ -199,8 +209,9 @@ impl Lane {
             if batch.operations.is_empty() && batch.publications.is_empty() {
                 continue;
             }
-            let answers = Box::pin(self.send(id, &batch)).await;
-            self.finish(senders, answers);
+            let waiters = u32::try_from(senders.requests.len() + senders.copies.len()).unwrap_or(u32::MAX);
+            let sent = Box::pin(self.send(id, &batch, waiters)).await;
+            self.finish(senders, sent);
         }
     }
 
@@ -246,7 +257,7 @@ impl Lane {
     }
 
     /// Follows the lane's sessions through failovers and splits. The children of a split know the ids of their parent.
-    async fn send(&self, id: WriteId, batch: &Batch) -> Result<Answers> {
+    async fn send(&self, id: WriteId, batch: &Batch, waiters: u32) -> Result<Sent> {
         let cache = self.node.engine.cache();
         let (mut layout, mut attempts) = (cache.layout(self.layout.id)?, 0);
         loop {
@@ -255,11 +266,17 @@ impl Lane {
             let calls = vgroups
                 .iter()
                 .zip(&counters)
-                .map(|(vgroup, attempts)| self.call(*vgroup, id, attempts, batch));
+                .map(|(vgroup, attempts)| self.call(*vgroup, id, attempts, batch, waiters));
             let answers = join_all(Vec::from_iter(calls)).await;
             attempts = counters.into_iter().map(AtomicU32::into_inner).max().unwrap_or(attempts);
             let error = match answers.into_iter().collect::<Result<Vec<_>>>() {
-                Ok(answers) => return owners_answers(&layout, batch, &vgroups, answers),
+                Ok(parts) => {
+                    let (answers, syncs): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
+                    let syncs = Vec::from_iter(syncs.into_iter().flatten());
+                    let sync = (!syncs.is_empty())
+                        .then(|| try_join_all(syncs).map(|all| all.map(drop)).boxed().shared());
+                    return Ok((owners_answers(&layout, batch, &vgroups, answers)?, sync));
+                }
                 Err(error) => error,
             };
             layout = cache.await_new_layout(&layout, error).await?;
@@ -272,23 +289,29 @@ impl Lane {
         id: WriteId,
         attempts: &AtomicU32,
         batch: &Batch,
-    ) -> Result<Answers> {
+        waiters: u32,
+    ) -> Result<Sent> {
+        let is_deferred = self.node.earliest_ack()? == Ack::Applied && !batch.has_exactly_once_copy();
+        let mut unsynced = None;
+        if is_deferred && waiters > 0 {
+            let vnode = self.node.engine.router().route(vgroup)?;
+            unsynced = Some((SyncRequest { since: vnode.log_end().await?, writers: waiters }, vnode));
+        }
         let request = || {
             let attempt = ChangeAttempt { id, number: attempts.fetch_add(1, Ordering::Relaxed) };
-            encode(&(Call::Change(attempt), batch))
+            encode(&(if is_deferred { Call::ChangeUnsynced(attempt) } else { Call::Change(attempt) }, batch))
         };
-        decode(&self.node.leaders.call(LeaderService::MqttSessions, vgroup, &request).await?)
+        let answers = decode(&self.node.leaders.call(LeaderService::MqttSessions, vgroup, &request).await?)?;
+        Ok((answers, unsynced.map(|(request, vnode)| start_sync(vnode, vgroup, request))))
     }
 
-    fn finish(&self, Senders { requests, mut copies }: Senders, answers: Result<Answers>) {
-        let outcome = answers.as_ref().map(drop).map_err(Error::clone);
-        let mut answers = answers.map(Vec::into_iter);
-        for (_holder, sender) in requests {
-            let answer = answers.as_mut().map_err(|error| error.clone()).and_then(|answers| {
-                answers.next().ok_or_else(|| malformed("an answer is missing"))?.map_err(Error::from)
-            });
-            // The caller may have left.
-            let _ = sender.send(answer);
+    fn finish(&self, Senders { requests, mut copies }: Senders, sent: Result<Sent>) {
+        let outcome = sent.as_ref().map(|(_, sync)| sync.clone()).map_err(Error::clone);
+        match sent {
+            Ok((answers, Some(sync))) if !requests.is_empty() => {
+                tokio::spawn(sync.map(|synced| answer_requests(requests, synced.map(|()| answers))));
+            }
+            sent => answer_requests(requests, sent.map(|(answers, _)| answers)),
         }
         if outcome.is_err() {
             self.feeds.resync_all();
@@ -298,6 +321,17 @@ impl Lane {
             copies.extend(self.waiting.lock().copies.drain(..).map(|later| (later.room, later.answer)));
         }
         copies.into_iter().for_each(|(_room, sender)| drop(sender.send(outcome.clone())));
+    }
+}
+
+fn answer_requests(requests: Requests, answers: Result<Answers>) {
+    let mut answers = answers.map(Vec::into_iter);
+    for (_holder, sender) in requests {
+        let answer = answers.as_mut().map_err(|error| error.clone()).and_then(|answers| {
+            answers.next().ok_or_else(|| malformed("an answer is missing"))?.map_err(Error::from)
+        });
+        // The caller may have left.
+        let _ = sender.send(answer);
     }
 }
 

@@ -9,8 +9,9 @@ use model::mqtt::Message;
 use model::{Code, Error, Result, VgroupId};
 use parking_lot::Mutex;
 use routing::layout::vgroup_for;
-use routing::{LeaderService, Leaders};
+use routing::{LeaderService, Leaders, earliest_ack};
 use serde::de::DeserializeOwned;
+use vnode::Ack;
 
 use super::format::{PayloadId, Reference, decode_message};
 use super::payload_cache::{Loading, PayloadCache};
@@ -27,6 +28,15 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// When changes of sessions may reach their connections. In a cluster, a connection outlives the crash of its session's
+    /// owner, and would then be ahead of the stored queue.
+    pub fn earliest_ack(&self) -> Result<Ack> {
+        if self.engine.is_clustered() {
+            return Ok(Ack::Durable);
+        }
+        Ok(earliest_ack(&self.engine.metadata(), &locate(&self.engine)?.database))
+    }
+
     /// Follows the vgroup through failovers. `call` must be safe to repeat.
     pub async fn call<T: DeserializeOwned>(&self, vgroup: VgroupId, call: &Call) -> Result<T> {
         decode(&self.leaders.call(LeaderService::MqttSessions, vgroup, &|| encode(call)).await?)

@@ -18,7 +18,7 @@ use rand::RngExt as _;
 use routing::PendingWrite;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
-use vnode::{ChangeAttempt, WriteId};
+use vnode::{Ack, ChangeAttempt, WriteId};
 
 use super::format::{PayloadCopies, PayloadId};
 use super::ledger::{Counts, Ledger, Now};
@@ -76,9 +76,11 @@ struct Leadership {
     term: u64,
 }
 
+type Change = (ChangeAttempt, Batch, Ack);
+
 struct Job {
     /// Without a change, the round only confirms that this node leads.
-    change: Option<(ChangeAttempt, Batch)>,
+    change: Option<Change>,
     answer: oneshot::Sender<Result<Answers>>,
 }
 
@@ -102,13 +104,13 @@ impl Owner {
     }
 
     /// Applies a batch once, however often it is sent, and answers when it is written.
-    pub async fn change(&self, attempt: ChangeAttempt, batch: Batch) -> Result<Answers> {
+    pub async fn change(&self, attempt: ChangeAttempt, batch: Batch, ack: Ack) -> Result<Answers> {
         self.shared.node.engine.cache().await_mqtt_sessions(batch.catalog).await?;
         if batch.publications.iter().any(Publication::is_worth_sharing) {
             // The sender may just have created `_mqtt.payloads`.
             Box::pin(self.shared.node.engine.cache().admit()).await?;
         }
-        self.submit(Some((attempt, batch))).await
+        self.submit(Some((attempt, batch, ack))).await
     }
 
     pub async fn read(&self, read: &Read) -> Result<Result<Page, Closed>> {
@@ -283,7 +285,7 @@ impl Owner {
         self.shared.with(|loaded| if loaded.number == number { found } else { Vec::new() })
     }
 
-    async fn submit(&self, change: Option<(ChangeAttempt, Batch)>) -> Result<Answers> {
+    async fn submit(&self, change: Option<Change>) -> Result<Answers> {
         let (answer, answered) = oneshot::channel();
         self.jobs.send(Job { change, answer }).await.map_err(|_| Error::of(Code::ShuttingDown))?;
         answered.await.map_err(|_| Error::of(Code::ShuttingDown))?
@@ -346,7 +348,7 @@ impl Task {
         }
     }
 
-    async fn round(&mut self, changes: Vec<Option<(ChangeAttempt, Batch)>>) -> Result<Vec<Result<Answers>>> {
+    async fn round(&mut self, changes: Vec<Option<Change>>) -> Result<Vec<Result<Answers>>> {
         let (term, mut writes) = (self.load().await?, Vec::new());
         let answers = self.apply_all(term, changes, &mut writes).await;
         // Also after a failure, so that the next load finds no write in flight.
@@ -391,12 +393,12 @@ impl Task {
     async fn apply_all(
         &mut self,
         term: u64,
-        changes: Vec<Option<(ChangeAttempt, Batch)>>,
+        changes: Vec<Option<Change>>,
         writes: &mut Vec<PendingWrite>,
     ) -> Result<Vec<Result<Answers>>> {
         let mut answers = Vec::with_capacity(changes.len());
         for change in changes {
-            let Some((attempt, batch)) = change else {
+            let Some((attempt, batch, ack)) = change else {
                 answers.push(Ok(Vec::new()));
                 continue;
             };
@@ -412,9 +414,9 @@ impl Task {
                 }
             };
             answers.push(Ok(self.apply(&batch, &shared, is_written)?));
-            writes.extend(self.write(term, (!is_written).then_some(attempt.id)).await?);
+            writes.extend(self.write(term, (!is_written).then_some(attempt.id), ack).await?);
         }
-        writes.extend(self.write(term, None).await?);
+        writes.extend(self.write(term, None, self.shared.node.earliest_ack()?).await?);
         Ok(answers)
     }
 
@@ -444,7 +446,7 @@ impl Task {
     }
 
     /// Queues all that has changed as one write.
-    async fn write(&mut self, term: u64, id: Option<WriteId>) -> Result<Option<PendingWrite>> {
+    async fn write(&mut self, term: u64, id: Option<WriteId>, ack: Ack) -> Result<Option<PendingWrite>> {
         let (changes, stable, catalog) = self.shared.with(|loaded| {
             (loaded.ledger.take_changes(), Arc::clone(&loaded.table.stable), Arc::clone(&loaded.catalog))
         })?;
@@ -452,6 +454,7 @@ impl Task {
         let Some(mut request) = table::write_of(&stable, &catalog, &changes, now_ns)? else {
             return Ok(None);
         };
+        request.ack = ack;
         if !changes.payloads.is_empty() {
             request.blocks.extend(payload_table::blocks_of(&self.shared.node.engine, &changes.payloads)?);
         }

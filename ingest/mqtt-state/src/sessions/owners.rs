@@ -12,6 +12,7 @@ use model::{Clock as _, Result, VgroupId};
 use parking_lot::Mutex;
 use routing::{LeaderHandler, Maintenance};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use vnode::Ack;
 
 use super::node::Node;
 use super::owner::Owner;
@@ -166,7 +167,10 @@ impl LeaderHandler for Owners {
         let (call, rest): (Call, _) = postcard::take_from_bytes(&request).map_err(malformed)?;
         let owner = self.get(vgroup);
         match call {
-            Call::Change(attempt) => encode(&owner.change(attempt, decode(rest)?).await?),
+            Call::Change(attempt) => encode(&owner.change(attempt, decode(rest)?, Ack::Durable).await?),
+            Call::ChangeUnsynced(attempt) => {
+                encode(&owner.change(attempt, decode(rest)?, Ack::Applied).await?)
+            }
             Call::Read(read) => encode(&owner.read(&read).await?),
             Call::Watch(watch) => encode(&owner.watch(watch).await?),
             Call::Describe => encode(&owner.describe().await?),

@@ -33,6 +33,8 @@ pub(super) enum Call {
     ReadPayload(PayloadId),
     /// The answer lists those of the payloads of which no copy is pending in this vgroup.
     KeepUnneeded(Vec<PayloadCopies>),
+    /// Like `Change`, but answered before the fsync.
+    ChangeUnsynced(ChangeAttempt),
 }
 
 /// Changes that become one write. The owner skips the sessions of other vgroups.
@@ -45,6 +47,14 @@ pub(super) struct Batch {
     pub operations: Vec<Operation>,
     pub publications: Vec<Publication>,
     pub queue_bytes_max: Option<u64>,
+}
+
+impl Batch {
+    /// Whether it has a copy with QoS 2, which must be durable before it is delivered. Its packet id follows from its
+    /// sequence, so after a power loss its client would take the next message for a duplicate.
+    pub fn has_exactly_once_copy(&self) -> bool {
+        self.publications.iter().flat_map(|publication| &publication.copies).any(|(_, copy)| copy.qos == 2)
+    }
 }
 
 /// One for each operation of a batch.

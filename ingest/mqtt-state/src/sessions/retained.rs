@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use model::Result;
 use model::mqtt::Message;
+use row_writer::Written;
 
 use super::format::mark_retained;
 use super::link::SessionLink;
@@ -34,15 +35,15 @@ impl PersistentSessions {
         copies: Vec<RetainedCopy>,
     ) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            let (id, mut results, progressed) = (link.id(), vec![Ok(()); copies.len()], || ());
+            let (id, mut written, progressed) = (link.id(), Written::new(vec![Ok(()); copies.len()]), || ());
             let mut fan_out = self.fan_out(&progressed).await?;
             for (index, RetainedCopy { message, qos, subscription_ids }) in copies.into_iter().enumerate() {
                 let (retain, message) = mark_retained(Arc::unwrap_or_clone(message));
                 let session = SessionMatch { id, qos, retain, subscription_ids };
                 fan_out.push(index, &message, vec![session]).await?;
             }
-            fan_out.finish().await?.settle(&mut results).await;
-            results.into_iter().collect::<Result<()>>()?;
+            fan_out.finish().await?.settle(&mut written).await;
+            written.await.into_iter().collect::<Result<()>>()?;
             link.retained_end().await
         })
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use mnode::{MqttOwner, MqttSessionKey};
 use model::mqtt::{Message, UNLISTED_SESSIONS};
 use model::{Error, Result};
-use row_writer::Receipt;
+use row_writer::{Receipt, Written};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -47,14 +47,14 @@ impl Copies {
     }
 
     /// Call it after [`Store::queue_deferred`]. Waits until the copies are written, and fails the messages that lack one.
-    pub(super) async fn settle(self, results: &mut [Result<()>]) {
+    pub(super) async fn settle(self, written: &mut Written) {
         let (indexes, error) = match self {
-            Self::Queued(queued) => return queued.settle(results).await,
+            Self::Queued(queued) => return queued.settle(written).await,
             Self::Deferred(deferred) => (deferred.indexes, Error::internal("copies are still deferred")),
             Self::Failed(indexes, error) => (indexes, *error),
         };
         for index in indexes {
-            results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
+            written.results.get_mut(index).into_iter().for_each(|result| *result = Err(error.clone()));
         }
     }
 }

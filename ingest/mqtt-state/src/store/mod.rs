@@ -30,13 +30,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use ingest::messages::Rejections;
 use mnode::MqttMapping;
 use model::mqtt::Message;
 use model::{Code, Error, Result};
 use routing::relay::MqttRelay;
-use row_writer::{Receipt, RowWriter, is_bad_content};
+use row_writer::{Receipt, RowWriter, Written, is_bad_content};
 use system_logs::SystemLogs;
 use tokio::sync::Notify;
 
@@ -55,9 +56,9 @@ use crate::settings::MqttStoreSettings;
 /// The pauses before a message is checked again, after a column has changed its type under its rows.
 const RETYPE_PAUSES_MS: [u64; 5] = [0, 20, 100, 500, 2_000];
 
-/// One result for each submitted message, once all are durable or have failed. The content of a message is never the
+/// One result for each submitted message, once all can be delivered or have failed. The content of a message is never the
 /// cause of an error.
-pub type Outcomes = BoxFuture<'static, Vec<Result<()>>>;
+pub type Outcomes = BoxFuture<'static, Written>;
 
 impl MqttStore {
     pub(crate) fn new(
@@ -135,7 +136,7 @@ impl MqttStore {
         self.submit_as(Origin::Client { is_refusable }, publisher, messages, stop)
     }
 
-    /// Like [`Self::submit`], and waits for the outcome. Nobody sends a will again. So if this node does not know the
+    /// Like [`Self::submit`], and waits until it can be delivered. Nobody sends a will again. So if this node does not know the
     /// current subscriptions after `wait_max`, or is stopping, the will goes to those that it has.
     #[inline(never)]
     pub fn store_will<'a>(
@@ -152,7 +153,7 @@ impl MqttStore {
                 () = self.0.engine.shutting_down() => {}
                 () = tokio::time::sleep(wait_max) => {}
             }
-            self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await
+            self.submit_as(Origin::Will, publisher, messages, Arc::default()).await.await.results
         })
     }
 
@@ -171,7 +172,7 @@ impl MqttStore {
         publisher.count(&messages);
         let (store, publisher) = (Arc::clone(&self.0), Arc::clone(publisher));
         Box::pin(async move {
-            let (receipt, stored) = Receipt::new(messages.len());
+            let (receipt, stored) = Receipt::with_sync(messages.len(), messages.iter().any(|it| it.qos > 0));
             let admit = async {
                 // Before any row is queued, because the resend of a refused message would double it.
                 if matches!(origin, Origin::Client { .. }) {
@@ -197,10 +198,10 @@ impl MqttStore {
             drop(receipt);
             if !matches!(copies, Copies::Deferred(_)) {
                 let outcomes: Outcomes = Box::pin(async move {
-                    let mut results = stored.await;
-                    store.resolve_failures(&publisher, &messages, &mut results).await;
-                    copies.settle(&mut results).await;
-                    results
+                    let mut written = stored.written().await;
+                    store.resolve_failures(&publisher, &messages, &mut written.results).await;
+                    copies.settle(&mut written).await;
+                    written
                 });
                 return outcomes;
             }
@@ -211,11 +212,11 @@ impl MqttStore {
                 } else {
                     store.queue_deferred(origin, &publisher, &messages, copies).await
                 };
-                let mut results = stored.await;
-                store.resolve_failures(&publisher, &messages, &mut results).await;
+                let mut written = stored.written().await;
+                store.resolve_failures(&publisher, &messages, &mut written.results).await;
                 let copies = store.queue_deferred(origin, &publisher, &messages, copies).await;
-                copies.settle(&mut results).await;
-                results
+                copies.settle(&mut written).await;
+                written
             });
             spawned(outcomes, count)
         })
@@ -224,8 +225,7 @@ impl MqttStore {
 
 /// Drives the outcomes of `count` messages in a task, because later batches and other publishers may wait for their copies.
 fn spawned(outcomes: Outcomes, count: usize) -> Outcomes {
-    let task = tokio::spawn(outcomes);
-    Box::pin(async move { task.await.unwrap_or_else(|_| vec![Err(Error::of(Code::ShuttingDown)); count]) })
+    tokio::spawn(outcomes).map(move |joined| joined.unwrap_or_else(|_| Written::abandoned(count))).boxed()
 }
 
 impl Store {

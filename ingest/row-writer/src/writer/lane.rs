@@ -1,13 +1,16 @@
-//! Group commit. A lane has one write in flight, and the next one takes everything that has queued up meanwhile.
+//! Group commit. A lane has one write in flight, and the next one takes everything that has queued up meanwhile. It
+//! does not wait for the fsync of the previous one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use engine::Engine;
 use futures::future::join_all;
 use model::{Code, DatabaseInfo, Error, ErrorReason, Result, VgroupId};
 use parking_lot::Mutex;
+use routing::{PendingSync, earliest_ack, start_sync};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use vnode::{Ack, SyncRequest};
 
 use super::tables::{Table, name_taken};
 use super::time_queue::TimeQueue;
@@ -135,22 +138,38 @@ async fn write_isolating(engine: &Engine, layout: &DatabaseInfo, vgroup: VgroupI
             continue;
         }
         for mut job in jobs {
-            let outcome = outcome.clone().map_err(|error| match error.code() {
+            let outcome = outcome.as_ref().map(Option::as_ref).map_err(|error| match error.code() {
                 Code::OtherStable | Code::TableExists => {
                     job.table.forget_owner();
                     name_taken(&job.bound)
                 }
-                _ => error,
+                _ => error.clone(),
             });
             job.ticket.finish(outcome);
         }
     }
 }
 
-async fn write(engine: &Engine, layout: &DatabaseInfo, vgroup: VgroupId, jobs: &[Job]) -> Result<()> {
-    let request = blocks::request(layout.options.precision, jobs.iter().map(|job| &job.bound))?;
+/// Returns the fsync that the jobs must wait for.
+async fn write(
+    engine: &Engine,
+    layout: &DatabaseInfo,
+    vgroup: VgroupId,
+    jobs: &[Job],
+) -> Result<Option<PendingSync>> {
+    let mut request = blocks::request(layout.options.precision, jobs.iter().map(|job| &job.bound))?;
+    request.ack = earliest_ack(&engine.metadata(), layout);
     let vnode = engine.route_part(layout, vgroup)?;
-    engine.begin_part(layout, vnode, Arc::new(request)).await?.await.map(drop)
+    let unsynced = vnode.as_ref().ok().filter(|_| request.ack == Ack::Applied).cloned();
+    let since = engine.begin_part(layout, vnode, Arc::new(request)).await?.await?.version;
+    let Some(vnode) = unsynced else { return Ok(None) };
+    let waiters = BTreeSet::from_iter(jobs.iter().filter_map(|job| job.ticket.waiter())).len();
+    // A split has synced the rows, whether they went to the parent or to its children.
+    if waiters == 0 || !engine.cache().layout(layout.id)?.vgroups.contains(&vgroup) {
+        return Ok(None);
+    }
+    let writers = u32::try_from(waiters).unwrap_or(u32::MAX);
+    Ok(Some(start_sync(vnode, vgroup, SyncRequest { since, writers })))
 }
 
 fn is_refusal(error: &Error) -> bool {
