@@ -259,6 +259,19 @@ async fn create_database(to: &Connection, into: &str, options: &str) -> Result<(
     Ok(())
 }
 
+/// Leaves out the durability that releases before 0.6.0 gave every database. A later release shows both of those defaults
+/// until its upgrade is finalized.
+fn without_old_defaults(options: &str, release: &str) -> String {
+    const LEVEL: &str = " WAL_LEVEL 1 ";
+    const PERIOD: &str = " WAL_FSYNC_PERIOD 3000 ";
+    if release.starts_with("0.5.") || (options.contains(LEVEL) && options.contains(PERIOD)) {
+        let options = options.replacen(PERIOD, " ", 1);
+        // Its period had no effect at level 1, and must not get one.
+        return options.replacen(LEVEL, " WAL_FSYNC_PERIOD 0 ", 1);
+    }
+    options.to_owned()
+}
+
 /// Rows of the default policy do not carry its name, so InfluxQL finds them under the target's.
 fn default_policy_note(wanted: &str, found: &str, into: &str) -> Option<String> {
     let [wanted, found] = [wanted, found].map(|text| quoted_default_policy(text).unwrap_or("'autogen'"));
@@ -277,7 +290,7 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
     let wanted = show_create_database(from, database).await?;
     let prefix = format!("CREATE DATABASE {}", quote_name(database));
     let options = wanted.strip_prefix(&prefix).unwrap_or_default();
-    create_database(to, into, options).await?;
+    create_database(to, into, &without_old_defaults(options, &from.server_version())).await?;
     let found = show_create_database(to, into).await?;
     default_policy_note(&wanted, &found, into).iter().for_each(|text| note(text));
     if let Some(text) = policies_note(from, database, "replicated").await?
@@ -311,6 +324,26 @@ async fn ensure_database(from: &Connection, database: &str, to: &Connection, int
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_old_defaults_of_durability_are_left_out() {
+        let copied = |release, level: u8, period: u32| {
+            let options = format!(" COMP 2 WAL_FSYNC_PERIOD {period} REPLICA 1 WAL_LEVEL {level} VGROUPS 2");
+            let statement =
+                sql::parser::parse(&format!("CREATE DATABASE d{}", without_old_defaults(&options, release)));
+            let Ok(sql::ast::Statement::CreateDatabase { options, .. }) = statement else {
+                panic!("{statement:?}")
+            };
+            (options.wal.level, options.wal.fsync_period_ms)
+        };
+        for (level, period) in [(1, 3_000), (1, 100), (2, 3_000)] {
+            assert_eq!(copied("0.5.0", level, period), (2, 0));
+        }
+        assert_eq!(copied("0.6.0", 1, 3_000), (2, 0));
+        for (release, level, period) in [("0.5.0", 2, 100), ("0.6.0", 1, 0), ("0.6.0", 2, 3_000)] {
+            assert_eq!(copied(release, level, period), (level, period));
+        }
+    }
 
     #[test]
     fn another_default_policy_of_the_target_is_noted() {
