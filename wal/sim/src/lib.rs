@@ -17,6 +17,7 @@
 mod crash;
 mod state;
 
+use std::fmt;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,7 +31,33 @@ use wal::disk::{Access, DirEntry, Disk, DiskFile, DiskLock, FileIdentity};
 
 /// A simulated disk. Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub struct SimDisk(Arc<Mutex<State>>);
+pub struct SimDisk {
+    state: Arc<Mutex<State>>,
+    observer: Arc<Observer>,
+}
+
+/// See [`SimDisk::observe_syncs`].
+pub type SyncObserver = Box<dyn FnMut() + Send>;
+
+/// Locked before the state, and for the whole of a sync.
+#[derive(Default)]
+struct Observer(Mutex<Option<SyncObserver>>);
+
+impl Observer {
+    fn before<T>(&self, sync: impl FnOnce() -> T) -> T {
+        let mut observer = self.0.lock();
+        if let Some(observe) = observer.as_mut() {
+            observe();
+        }
+        sync()
+    }
+}
+
+impl fmt::Debug for Observer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer").finish_non_exhaustive()
+    }
+}
 
 impl SimDisk {
     /// An empty disk without faults.
@@ -41,72 +68,89 @@ impl SimDisk {
 
     /// Makes the `nth` call of `op` from now (0 is the next) fail once.
     pub fn fail_nth(&self, op: Op, nth: u64, fault: SimFault) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let at = state.counts.of(op) + nth;
         state.faults.push((op, at, fault));
     }
 
     /// Cancels the faults that have not happened yet.
     pub fn clear_faults(&self) {
-        self.0.lock().faults.clear();
+        self.state.lock().faults.clear();
     }
 
     /// Makes [`Op::Sync`] or [`Op::SyncDir`] succeed without effect from now on, to check that a test detects a missing
     /// sync.
     pub fn skip(&self, op: Op) {
-        self.0.lock().skipped.insert(op);
+        self.state.lock().skipped.insert(op);
     }
 
     /// Limits the total size of all files. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        self.0.lock().capacity = bytes;
+        self.state.lock().capacity = bytes;
     }
 
     /// How often each operation was called.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.0.lock().counts
+        self.state.lock().counts
     }
 
     /// Simulates a power loss. `seed` decides which unsynced data survives. All open handles become invalid.
     pub fn crash(&self, seed: u64) {
-        self.0.lock().crash(seed);
+        self.state.lock().crash(seed);
     }
 
     /// Names and content of all files as a process sees them.
     #[must_use]
     pub fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        self.0.lock().files()
+        self.state.lock().files()
+    }
+
+    /// Visits the files that a power loss leaves if it keeps nothing that was not synced. `visit` must not use the disk.
+    pub fn visit_durable_files(&self, visit: &mut dyn FnMut(&Path, &[u8])) {
+        let state = self.state.lock();
+        for (path, id) in &state.durable_names {
+            visit(
+                Path::new(path),
+                state.inodes.get(id).map(|inode| inode.durable.as_slice()).unwrap_or_default(),
+            );
+        }
+    }
+
+    /// Calls `observer` just before each sync of a file or directory takes effect. Other syncs wait for it, so it sees
+    /// every durable state but the last. It may use the disk, but must not sync. `None` removes it.
+    pub fn observe_syncs(&self, observer: Option<SyncObserver>) {
+        *self.observer.0.lock() = observer;
     }
 
     /// Durably creates or replaces a file.
     pub fn put(&self, path: &Path, content: &[u8]) {
-        self.0.lock().put(path, content);
+        self.state.lock().put(path, content);
     }
 
     /// Changes both the cached and the durable content of a file. Returns false if it does not exist.
     pub fn damage(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> bool {
-        self.0.lock().damage(path, change)
+        self.state.lock().damage(path, change)
     }
 }
 
 impl Disk for SimDisk {
     fn open(&self, path: &Path, _: Access) -> io::Result<Arc<dyn DiskFile>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::Open)?;
         let inode = state.lookup(path)?;
         Ok(Arc::new(SimFile { disk: self.clone(), inode, epoch: state.epoch }))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::Create)?;
         let inode = state.create(path);
         Ok(Arc::new(SimFile { disk: self.clone(), inode, epoch: state.epoch }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::Rename)?;
         let inode = state.lookup(from)?;
         state.change(DirChange::Rename { from: from.to_path_buf(), to: to.to_path_buf(), inode });
@@ -114,7 +158,7 @@ impl Disk for SimDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::Remove)?;
         state.lookup(path)?;
         state.change(DirChange::Unlink(path.to_path_buf()));
@@ -122,14 +166,16 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.0.lock();
-        state.count(Op::SyncDir)?;
-        state.sync_dir(dir);
-        Ok(())
+        self.observer.before(|| {
+            let mut state = self.state.lock();
+            state.count(Op::SyncDir)?;
+            state.sync_dir(dir);
+            Ok(())
+        })
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::List)?;
         Ok(state.list(dir))
     }
@@ -139,14 +185,14 @@ impl Disk for SimDisk {
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.count(Op::Remove)?;
         state.remove_dir_all(dir);
         Ok(())
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if !state.locked.insert(path.to_path_buf()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
@@ -154,7 +200,7 @@ impl Disk for SimDisk {
     }
 
     fn identity(&self, _: &Path) -> io::Result<FileIdentity> {
-        Ok(FileIdentity { inode: 0, cache: Some(self.0.lock().epoch) })
+        Ok(FileIdentity { inode: 0, cache: Some(self.state.lock().epoch) })
     }
 }
 
@@ -169,7 +215,7 @@ impl DiskLock for SimLock {}
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        let mut state = self.disk.0.lock();
+        let mut state = self.disk.state.lock();
         if state.epoch == self.epoch {
             state.locked.remove(&self.path);
         }
@@ -190,7 +236,7 @@ impl SimFile {
         op: Op,
         run: impl FnOnce(&mut State, Option<SimFault>) -> io::Result<T>,
     ) -> io::Result<T> {
-        let mut state = self.disk.0.lock();
+        let mut state = self.disk.state.lock();
         if state.epoch != self.epoch {
             return Err(io::Error::other("handle from before the crash"));
         }
@@ -224,7 +270,7 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.with(Op::Sync, |state, fault| state.sync(self.inode, fault))
+        self.disk.observer.before(|| self.with(Op::Sync, |state, fault| state.sync(self.inode, fault)))
     }
 
     fn reserve(&self, len: u64) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! What both simulations use.
+//! What the simulations share.
 #![allow(dead_code, reason = "each simulation uses only a part")]
 
 pub mod runtime;

@@ -17,9 +17,9 @@ use wal::disk::{Access, DirEntry, DiskFile, DiskLock, SimulatedWait};
 use wal::{Disk, SegmentState, StdDisk};
 use wal_sim::SimDisk;
 
-const CHECKPOINT: &str = "checkpoint.redb";
+pub const CHECKPOINT: &str = "checkpoint.redb";
 /// A start empties it.
-const SCRATCH: &str = "tmp";
+pub const SCRATCH: &str = "tmp";
 
 /// What a sync of a file does.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,7 +54,7 @@ impl Delay {
 #[derive(Clone, Debug)]
 pub struct Volume {
     pub root: PathBuf,
-    shadow: SimDisk,
+    pub shadow: SimDisk,
     delay: Arc<Mutex<Delay>>,
     syncs: Arc<Mutex<Syncs>>,
     /// Directories whose files take no more bytes.
@@ -65,7 +65,7 @@ pub struct Volume {
 
 impl Volume {
     pub fn new(root: PathBuf) -> Self {
-        std::fs::create_dir(&root).unwrap();
+        std::fs::create_dir_all(&root).unwrap();
         Self {
             root,
             shadow: SimDisk::new(),
