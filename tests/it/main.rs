@@ -29,6 +29,8 @@ mod decimal;
 #[cfg(target_os = "linux")]
 mod demo;
 mod differential;
+#[cfg(target_os = "linux")]
+mod durability;
 mod effectively_once;
 mod examples;
 mod export;

@@ -1,20 +1,9 @@
 //! The check of a guessed key, between sessions on the PostgreSQL ports of several nodes.
 
 use futures::future::join_all;
-use tokio::net::TcpStream;
-use tokio_postgres::{Client, Config, NoTls};
 
 use super::column;
-use crate::support::{Cluster, ClusterOptions, Server, query};
-
-async fn connect(server: &Server) -> Client {
-    let socket = TcpStream::connect(server.listener("postgres").unwrap()).await.unwrap();
-    let mut config = Config::new();
-    config.user("root").password("taosdata").dbname("d");
-    let (client, connection) = config.connect_raw(socket, NoTls).await.unwrap();
-    tokio::spawn(connection);
-    client
-}
+use crate::support::{Cluster, ClusterOptions, connect_postgres, query};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_devices_that_write_one_key_through_different_nodes_only_one_is_stored() {
@@ -24,7 +13,7 @@ async fn of_devices_that_write_one_key_through_different_nodes_only_one_is_store
     query(&connection, "CREATE DATABASE d VGROUPS 1").await;
     let mut clients = Vec::new();
     for id in 1..=3 {
-        clients.push(connect(cluster.node(id)).await);
+        clients.push(connect_postgres(cluster.node(id)).await);
     }
     clients[0].batch_execute("CREATE TABLE t (ts timestamptz, v float8, site text)").await.unwrap();
     let mut accepted = Vec::new();
@@ -58,7 +47,7 @@ async fn a_table_gets_its_hidden_key_through_any_node() {
             "CREATE TABLE IF NOT EXISTS t{id} (ts timestamptz, status text); BEGIN; {on}; {off}; {on}; COMMIT"
         );
         for node in [id, id % 3 + 1] {
-            connect(cluster.node(node)).await.batch_execute(&load).await.unwrap();
+            connect_postgres(cluster.node(node)).await.batch_execute(&load).await.unwrap();
             let stored = format!("SELECT status FROM d.t{id} ORDER BY status");
             assert_eq!(column::<String>(&connection, &stored).await, ["off", "on", "on"]);
         }

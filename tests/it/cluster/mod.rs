@@ -2,6 +2,7 @@
 
 mod absent;
 mod addresses;
+mod blocks;
 mod certificates;
 mod chaos;
 mod check;

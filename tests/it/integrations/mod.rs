@@ -126,7 +126,7 @@ impl Session {
     }
 
     /// Creates an integration from `readings` to `receiver` with further `keys`, and waits until it is active.
-    async fn create(&self, name: &str, receiver: &Receiver, keys: &str) {
+    pub(crate) async fn create(&self, name: &str, receiver: &Receiver, keys: &str) {
         self.run(&create_statement(name, &receiver.url(), keys)).await;
         self.await_shown(name, "state", "Active").await;
     }

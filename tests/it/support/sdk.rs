@@ -24,6 +24,16 @@ pub(super) async fn connect_with(options: ConnectionSettings) -> Connection {
     CONNECTIONS.spawn(Connection::open(options)).await.unwrap().expect("the server answers")
 }
 
+/// A connection to the database `d` on the server's PostgreSQL port.
+pub async fn connect_postgres(server: &Server) -> tokio_postgres::Client {
+    let socket = tokio::net::TcpStream::connect(server.listener("postgres").unwrap()).await.unwrap();
+    let mut config = tokio_postgres::Config::new();
+    config.user("root").password("taosdata").dbname("d");
+    let (client, connection) = config.connect_raw(socket, tokio_postgres::NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
 /// All rows of a statement that must succeed.
 pub async fn query(connection: &Connection, sql: &str) -> Rows {
     let result = connection.sql(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
