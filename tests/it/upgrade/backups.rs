@@ -35,7 +35,7 @@ fn assert_restores(fixture: &Fixture, args: &[&str], answers: &str) -> Server {
 
 #[test]
 fn backups_are_listed_and_intact() {
-    for name in ["format-9-services", "format-10", "format-11", "format-12"] {
+    for name in ["format-9-services", "format-10", "format-11", "format-12", "format-13"] {
         assert_listed_and_intact(&Fixture::named(name));
     }
 }
@@ -80,8 +80,8 @@ fn incremental_backup_of_format_10_is_restored() {
 }
 
 #[test]
-fn incremental_backups_of_formats_11_and_12_are_restored() {
-    for fixture in ["format-11", "format-12"].map(Fixture::named) {
+fn incremental_backups_of_formats_11_to_13_are_restored() {
+    for fixture in ["format-11", "format-12", "format-13"].map(Fixture::named) {
         let mut server = assert_restores(&fixture, &[], "answers-last.txt");
         assert!(has_compressed_segment(&server.data_dir().join("vnode")));
         server.start_again();

@@ -53,6 +53,11 @@ fn format_12_opens_with_all_its_data() {
 }
 
 #[test]
+fn format_13_opens_with_all_its_data() {
+    check_with(&Fixture::named("format-13"), &WITHOUT_EXECUTOR);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn format_12_starts_on_a_full_disk_and_is_finalized_later() {
     let mut server = Fixture::named("format-12").unpack();
