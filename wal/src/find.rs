@@ -10,7 +10,7 @@ use crate::format::marker::{self, EndMarker};
 use crate::format::segment::{SegmentHeader, file_name, parse_file_name};
 use crate::open::{count_trailing_blanks, in_log, list, open_header, segment_files};
 use crate::retained;
-use crate::scan::{Scan, scan_below};
+use crate::scan::{Scan, check_torn_tail, scan_below};
 use crate::segment::Segment;
 use crate::{Options, Version};
 
@@ -161,7 +161,17 @@ impl OpenSegment {
         let below = found.below.unwrap_or(Version(u64::MAX));
         let segment = Segment::new(disk, &found.dir, header, limit, &Options::default());
         segment.share(&content);
-        Ok(Self { segment: Arc::new(segment.read_only()), content, limit, below })
+        let mut opened = Self { segment: Arc::new(segment.read_only()), content, limit, below };
+        // Its successor is missing or damaged, which must not make its own zeros look like damage.
+        if prev.is_none() && !found.is_last {
+            let scanned = opened.scan()?;
+            let trailing =
+                scanned.stopped.map(|fault| check_torn_tail(&opened.segment, &scanned, fault, limit));
+            if matches!(trailing, Some(Ok(trailing)) if trailing.is_filler) {
+                opened.limit = scanned.end.offset;
+            }
+        }
+        Ok(opened)
     }
 
     pub(crate) fn scan(&self) -> Result<Scan> {

@@ -336,7 +336,11 @@ impl Segment {
         let mut version = self.first();
         loop {
             let offset = cursor.offset();
-            let block = cursor.block(end).map_err(|error| self.read_error(error, offset, version))?;
+            let block = match cursor.block(end) {
+                // Without a writer, `end` may lie behind zeros or a torn tail. Whoever reads the records reports damage.
+                Err(ReadError::Invalid(_)) if !self.stores_index => None,
+                block => block.map_err(|error| self.read_error(error, offset, version))?,
+            };
             let Some(block) = block else { return Ok(index) };
             index.add(&block, self.index_bytes);
             cursor.skip(&block);

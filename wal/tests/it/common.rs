@@ -15,7 +15,12 @@ pub(crate) fn dir() -> &'static Path {
 
 /// Small segments and a dense index, so that little data crosses every boundary.
 pub(crate) fn small() -> Options {
-    Options { segment_bytes_max: 2048, index_bytes: 256, read_bytes: 1024, ..Options::default() }
+    Options { segment_bytes_max: 2048, index_bytes: 256, read_bytes: 1024, ..exact() }
+}
+
+/// A file ends with its last block, so that a test can find that.
+pub(crate) fn exact() -> Options {
+    Options { filler_bytes: 0, ..Options::default() }
 }
 
 pub(crate) fn sim(disk: &SimDisk) -> Arc<dyn Disk> {

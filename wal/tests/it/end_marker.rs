@@ -64,7 +64,7 @@ fn last_segment_without_records_may_be_lost() {
 #[test]
 fn schema_block_of_a_torn_record_is_not_damage() {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, Options { filler_bytes: 0, ..small() }).unwrap();
+    let (wal, _) = open_with(&disk, small()).unwrap();
     append(&wal, 0, 3);
     wal.append(Version(3), &[with_schema(record(body(3)), 1, 1)], 0).unwrap();
     drop(wal);

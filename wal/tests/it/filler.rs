@@ -92,10 +92,39 @@ fn the_zeros_grow_with_the_segment() {
 }
 
 #[test]
-fn batch_succeeds_without_space_for_filler() {
+fn a_dump_finds_schemas_in_a_segment_that_ends_in_zeros() {
     let disk = SimDisk::new();
     let (wal, _) = open(&disk);
-    append_large(&wal, 0, 1);
+    wal.append(Version(0), &[with_schema(record("a"), 1, 1)], 0).unwrap();
+    let dumped = wal::dump(&sim(&disk), dir(), wal::DumpFilter::default()).unwrap().next().unwrap().unwrap();
+    let key = wal::SchemaKey { owner: 1, version: 1 };
+    assert_eq!(dumped.record.schema(key).unwrap().unwrap(), schema_bytes(key));
+}
+
+#[test]
+fn the_zeros_before_a_missing_segment_are_not_damage() {
+    let disk = SimDisk::new();
+    let (wal, _) = open_with(&disk, Options { filler_bytes: STEP, ..small() }).unwrap();
+    append(&wal, 0, 60);
+    drop(wal);
+    let gone = segments(&disk)[1].clone();
+    wal::Disk::remove(&disk, &gone).unwrap();
+    let dumped = wal::dump(&sim(&disk), dir(), wal::DumpFilter::default()).unwrap().filter_map(Result::err);
+    let verified = verify(&sim(&disk), dir()).unwrap().into_iter().filter_map(|report| match report.state {
+        SegmentState::Bad(error) => Some(error),
+        _ => None,
+    });
+    let errors = Vec::from_iter(dumped.chain(verified).map(|error| error.to_string()));
+    let missing = format!("segment is missing file={}", gone.display());
+    assert!(errors.len() == 2 && errors.iter().all(|error| error.contains(&missing)), "{errors:?}");
+}
+
+#[test]
+fn batch_succeeds_without_space_for_filler() {
+    let disk = SimDisk::new();
+    append_large(&open(&disk).0, 0, 1);
+    // The simulated disk does not count preallocated space, and a reopened log has none.
+    let (wal, _) = open(&disk);
     let used: usize = disk.files().iter().map(|(_, content)| content.len()).sum();
     disk.set_capacity(Some(used as u64 + 640));
     append_large(&wal, 1, 2);

@@ -13,7 +13,7 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 fn a_segment_and_its_index() {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options { salt_seed: 1, ..wal::Options::default() }).unwrap();
+    let (wal, _) = open_with(&disk, wal::Options { salt_seed: 1, ..exact() }).unwrap();
     let new = NewRecord {
         term: 2,
         time_ns: 1_700_000_000_000_000_000,
@@ -44,7 +44,7 @@ fn assert_golden(disk: &SimDisk, expected: &str) {
 #[test]
 fn every_kind_and_the_retained_file() {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options { salt_seed: 2, ..wal::Options::default() }).unwrap();
+    let (wal, _) = open_with(&disk, wal::Options { salt_seed: 2, ..exact() }).unwrap();
     append(&wal, 100, 102);
     wal.roll(5).unwrap();
     for (kind, version) in Kind::ALL.into_iter().zip(102..) {
@@ -115,7 +115,7 @@ fn compressed_bodies() -> [bytes::Bytes; 2] {
 #[test]
 fn a_compressed_segment() {
     let written = SimDisk::new();
-    let options = wal::Options { salt_seed: 3, piece_bytes: 2048, ..wal::Options::default() };
+    let options = wal::Options { salt_seed: 3, piece_bytes: 2048, ..exact() };
     let (wal, _) = open_with(&written, options).unwrap();
     wal.append(Version(7), &compressed_bodies().map(|body| with_schema(record(body), 5, 3)), 1).unwrap();
     wal.roll(2).unwrap();

@@ -10,7 +10,7 @@ use crate::common::*;
 /// A log of one segment with records 0..n, and its bytes.
 fn one_segment(n: u64) -> (SimDisk, Vec<u8>) {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+    let (wal, _) = open_with(&disk, exact()).unwrap();
     append(&wal, 0, n);
     let bytes = content(&disk, &segment(0));
     (disk, bytes)
@@ -45,7 +45,7 @@ fn a_tail_torn_at_any_byte_is_cut() {
 #[test]
 fn truncated_records_are_never_recovered() {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+    let (wal, _) = open_with(&disk, exact()).unwrap();
     append(&wal, 0, 10);
     wal.cut_from(Version(5), 0).unwrap();
     // Records 5..10 are still intact in the first file, and 5 is the next version.
@@ -180,7 +180,7 @@ fn lost_write_is_a_torn_tail_unless_it_was_durable() {
     let hole = one_segment(1).1.len()..one_segment(2).1.len();
     for synced in [false, true] {
         let disk = SimDisk::new();
-        let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+        let (wal, _) = open_with(&disk, exact()).unwrap();
         append(&wal, 0, 2);
         if synced {
             wal.sync().unwrap();

@@ -22,7 +22,7 @@ type Files = Vec<(PathBuf, Vec<u8>)>;
 /// ones.
 fn log() -> Files {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+    let (wal, _) = open_with(&disk, exact()).unwrap();
     for version in 0..NEXT {
         let new = with_schema(record(body(version)), version / 4, 1);
         wal.append(Version(version), &[new], 0).unwrap();
@@ -262,7 +262,7 @@ fn discarded_records_are_reported_exactly() {
 #[test]
 fn records_that_a_cut_removed_do_not_come_back() {
     let disk = SimDisk::new();
-    let (wal, _) = open_with(&disk, wal::Options::default()).unwrap();
+    let (wal, _) = open_with(&disk, exact()).unwrap();
     append(&wal, 0, 10);
     wal.cut_from(Version(5), 0).unwrap();
     wal.append(Version(5), &[record("another five")], 0).unwrap();
