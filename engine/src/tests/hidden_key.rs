@@ -201,8 +201,9 @@ async fn an_interrupted_change_loses_no_row() {
             _ = has_stopped => {}
         }
         let db = db.restart().await;
-        incomplete += usize::from(db.comment().await.contains("incomplete"));
-        if method == "begin_write" {
+        let is_incomplete = db.comment().await.contains("incomplete");
+        incomplete += usize::from(is_incomplete);
+        if is_incomplete && method == "begin_write" {
             db.sql("ALTER TABLE t COMMENT 'changed meanwhile'").await;
             db.sql("ALTER TABLE t ADD COLUMN w INT").await;
         }

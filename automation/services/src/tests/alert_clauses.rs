@@ -253,6 +253,11 @@ async fn late_rows_are_judged_with_the_earlier_values_of_other_columns_and_in_se
     let first_ms = 1_700_000_000_000_i64;
     let rows = (0..20_000).map(|n| format!("({}, {})", first_ms + n, if n % 10 < 3 { 9 } else { 0 }));
     f.sql(&format!("INSERT INTO t (ts, v) VALUES {}", String::from_iter(rows))).await;
+    // Live alarms overtake the steps, so this stops the alert between two of them.
+    catch_up(&f, "a", "y").await;
+    let mut supervisor = AlertSupervisor::start(&f.services.rules);
+    await_rows(&f, "SELECT COUNT(*) FROM _executor.alarms WHERE originator = 't'", "2000").await;
+    supervisor.stop().await;
     let found = catch_up(&f, "a", "z").await;
     assert_eq!(
         Vec::from_iter(found.iter().map(|(_, start, _)| start - first_ms)),

@@ -62,7 +62,10 @@ impl Leaders for Network {
         Box::pin(async move {
             let first = request()?;
             // The first byte tells a change of MQTT sessions from the reads and watches that run beside it.
-            let fault = self.fault.lock().take_if(|_| service == LeaderService::RuleState || first[0] == 0);
+            let fault = self
+                .fault
+                .lock()
+                .take_if(|_| service == LeaderService::RuleState || [0, 6].contains(&first[0]));
             let first = || Ok(first.clone());
             match fault {
                 Some(Fault::AnswerLost(meanwhile)) => {

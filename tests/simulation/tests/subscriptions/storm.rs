@@ -98,7 +98,9 @@ impl Storm {
                     format!(" WAL_RETENTION_PERIOD 1 WAL_UNREAD_PERIOD {}", self.choose(&[0, 604_800]))
                 }
             };
-            self.execute(&format!("CREATE DATABASE {database} VGROUPS {vgroups}{retention}")).await?;
+            // Without an fsync before the answer, a power loss takes rows that consumers have read.
+            let options = format!("VGROUPS {vgroups} WAL_FSYNC_PERIOD 180000{retention}");
+            self.execute(&format!("CREATE DATABASE {database} {options}")).await?;
             self.execute(&schema::create_stable(database)).await?;
         }
         self.create_missing_topics().await?;
