@@ -1,7 +1,6 @@
 """Consumers on `/rest/tmq`."""
 
 import json
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -11,7 +10,7 @@ from statistics import median
 import taosws
 from websockets.sync.client import connect
 
-from servers import DATABASE, Server, tidemark
+from servers import DATABASE, Server, bench, tidemark
 
 IDLE_CONSUMERS = 1_000
 
@@ -22,9 +21,8 @@ def backlog(binary: Path, rounds: int) -> Iterator[str]:
         pairs = []
         for _ in range(rounds):
             with tidemark(binary) as server:
-                flags = f"bench consume -h {server.grpc} --kind {kind} --rows {rows} --batch {batch} -o json"
-                report = subprocess.run([binary, *flags.split()], capture_output=True, check=True).stdout
-                pairs.append((rows / drain(server, rows) / 1e6, json.loads(report)["rows_per_s"] / 1e6))
+                report = bench(binary, server, f"consume --kind {kind} --rows {rows} --batch {batch}")
+                pairs.append((rows / drain(server, rows) / 1e6, report["rows_per_s"] / 1e6))
         ours, grpc = map(median, zip(*pairs, strict=True))
         figures = f"{ours:.1f} M rows/s | gRPC: {grpc:.1f} | {median(a / b for a, b in pairs):.2f}"
         yield f"WebSocket backlog, {kind} topic, {batch:,}-row writes | {figures}"

@@ -1,4 +1,7 @@
-"""Line protocol over HTTP. All systems get the same bodies, which are formatted before the clock starts."""
+"""Line protocol over HTTP. All systems get the same bodies, which are formatted before the clock starts.
+
+Tidemark and InfluxDB sync before they acknowledge. VictoriaMetrics only buffers, so also run with `--wal-level 1`.
+"""
 
 import itertools
 import random

@@ -3,15 +3,13 @@
 The consumers are built by `cargo build --release -p tidemark-executor --example kafka_consumers`.
 """
 
-import json
 import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
-from typing import Any
 
-from servers import DATABASE, Server, tidemark
+from servers import DATABASE, Server, bench, tidemark
 
 BACKLOG_ROWS = 1_500_000
 IDLE_CONSUMERS = 1_000
@@ -22,11 +20,6 @@ NATIVE_ROWS = 20_000_000
 
 def consumers(binary: Path, *arguments: str | int) -> list[str | Path]:
     return [binary.parent / "examples/kafka_consumers", *map(str, arguments)]
-
-
-def bench(binary: Path, server: Server, flags: str) -> Any:
-    command: list[str | Path] = [binary, "bench", *flags.split(), "-h", server.grpc, "-o", "json"]
-    return json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
 
 
 def backlog(binary: Path, rounds: int) -> Iterator[str]:

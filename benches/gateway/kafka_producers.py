@@ -45,7 +45,7 @@ def compare(binary: Path, rounds: int, name: str, columns: str, lines: list[str]
 def into_tidemark(binary: Path, columns: str, settings: list[str], lines: list[str]) -> float:
     with tidemark(binary, has_kafka=True) as server:
         # The default precision has the fewest receive times to give out.
-        server.sql("CREATE DATABASE d KEEP 36500")
+        server.create_database("d", "KEEP 36500")
         server.sql(f"CREATE KAFKA MAPPING {TOPIC} INTO d.meters TABLE 'm_${{key}}' COLUMNS ({columns})")
         result = rate([f"bootstrap.servers={server.kafka}", *LOGIN, *settings], lines)
         [[stored]] = server.sql("SELECT COUNT(*) FROM d.meters")

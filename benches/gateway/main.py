@@ -6,8 +6,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+import aims
 import alerts
 import consumers
+import durable_bulk
+import durable_delivery
+import durable_writers
 import holding_groups
 import influxql
 import ingest
@@ -24,7 +28,7 @@ import sinks
 import sources
 import tiering
 import vgroups
-from servers import TARGET
+from servers import TARGET, Defaults
 
 WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "ingest": ingest.rate,
@@ -58,6 +62,19 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "redis-sink": sinks.redis,
     "rabbitmq-sink": sinks.rabbitmq,
 }
+# These have a table of their own, with an aim for each ratio.
+DURABLE: dict[str, Callable[[Path, int], Iterator[str]]] = {
+    "durable-writer": durable_writers.writer,
+    "durable-sink": durable_writers.beside_sink,
+    "durable-writers": durable_writers.writers,
+    "durable-mqtt": durable_writers.devices,
+    "durable-block": durable_writers.block,
+    "durable-lines": durable_bulk.line_protocol,
+    "durable-pipelined": durable_bulk.pipelined,
+    "durable-consume": durable_delivery.consume,
+    "durable-latency": durable_delivery.sdk_latency,
+    "durable-mqtt-latency": durable_delivery.mqtt_latency,
+}
 # These compare with an earlier binary.
 COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
     "alerts": alerts.cost,
@@ -73,12 +90,21 @@ LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alert
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("workloads", nargs="+", choices=[*WORKLOADS, *COMPARISONS, "tiering", "all"])
+    choices = [*WORKLOADS, *COMPARISONS, "tiering", "all", *DURABLE, "durable"]
+    groups = "`durable` is every workload that starts so, and `all` every other one"
+    parser.add_argument("workloads", nargs="+", choices=choices, help=groups)
     parser.add_argument("--tidemark", type=Path, default=TARGET / "release/tidemark", help="the binary to measure")
     parser.add_argument("--earlier", type=Path, help=f"the reference of {', '.join(COMPARISONS)}")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--tiering-mib", type=int, default=1024, help="the size of the files that tiering moves")
+    parser.add_argument(
+        "--wal-level", type=int, choices=[1], help="acknowledge without an fsync, as some references do"
+    )
     args = parser.parse_args()
+    Defaults.wal_level = args.wal_level
+    durable = [name for name in DURABLE if name in args.workloads or "durable" in args.workloads]
+    if durable and args.wal_level:
+        parser.error("the durable workloads measure the default, so they take no --wal-level")
     WORKLOADS["tiering"] = partial(tiering.targets, args.tiering_mib)
     for name, comparison in COMPARISONS.items():
         if args.earlier:
@@ -87,10 +113,17 @@ def main() -> None:
             parser.error(f"{name} needs --earlier")
     _, open_files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files_max, open_files_max))
-    print("| Workload | Tidemark | Reference | Ratio | Better |\n|---|---|---|---|---|")
-    for name in WORKLOADS if "all" in args.workloads else args.workloads:
+    others = list(WORKLOADS) if "all" in args.workloads else [name for name in args.workloads if name in WORKLOADS]
+    if others:
+        print("| Workload | Tidemark | Reference | Ratio | Better |\n|---|---|---|---|---|")
+    for name in others:
         for row in WORKLOADS[name](args.tidemark, args.rounds):
             print(f"| {row} | {'lower' if name in LOWER_IS_BETTER else 'higher'} |", flush=True)
+    if durable:
+        print(f"\n{aims.HEADER}" if others else aims.HEADER)
+    for name in durable:
+        for row in DURABLE[name](args.tidemark, args.rounds):
+            print(f"| {row} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,10 @@
-"""The MQTT listener beside Mosquitto, and beside an earlier build. All messages have QoS 1."""
+"""The MQTT listener beside Mosquitto, and beside an earlier build. All messages have QoS 1.
+
+Mosquitto acknowledges without an fsync, also with persistence, so `--wal-level 1` is the closer comparison.
+"""
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -65,12 +68,25 @@ def compare(name: str, rounds: int, work: Callable[[Server], Cost], ours: Start,
 
 
 @contextmanager
-def broker(binary: Path, devices: int = 1) -> Iterator[Server]:
-    with tidemark(binary, has_mqtt=True) as server:
+def broker(
+    binary: Path,
+    devices: int = 1,
+    has_postgres: bool = False,
+    environment: Sequence[str] = (),
+    wal_level: int | None = None,
+) -> Iterator[Server]:
+    with tidemark(
+        binary, has_mqtt=True, has_postgres=has_postgres, environment=environment, wal_level=wal_level
+    ) as server:
         for n in range(devices):
             server.sql(f"CREATE MQTT DEVICE 'd{n}' TOKEN '{token(n)}' INTO {DATABASE}.meters")
             for privilege in ("PUBLISH", "SUBSCRIBE"):
                 server.sql(f"GRANT MQTT {privilege} 'bench/#' TO DEVICE 'd{n}'")
+        if server.wal_level:
+            # The first session creates the database, and a clean connection ends that session.
+            create_sessions(server, range(1))
+            disconnect(connect(server, ["session-0"]))
+            server.sql(f"ALTER DATABASE _mqtt WAL_LEVEL {server.wal_level}")
         yield server
 
 

@@ -1,6 +1,5 @@
 """A compressed backlog of sensor rows, beside the same rows in a server whose WAL is too young for compression."""
 
-import json
 import os
 import random
 import signal
@@ -13,7 +12,7 @@ from pathlib import Path
 from statistics import median
 
 import segments
-from servers import Server, tidemark
+from servers import Server, bench, tidemark
 from tmq import subscribed
 
 # The database and the topic of `tidemark bench`.
@@ -93,15 +92,9 @@ def write(binary: Path, server: Server, rows: int, flags: str) -> Backlog:
     return Backlog(binary, server, rows, ends)
 
 
-def bench(binary: Path, server: Server, arguments: str) -> float:
-    """Rows per second."""
-    command = [str(binary), "bench", *arguments.split(), "-h", server.grpc, "-o", "json"]
-    return float(json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["rows_per_s"])
-
-
 def consume(backlog: Backlog) -> float:
     """With the SDK, because a slower client would hide the cost of decompression."""
-    return bench(backlog.binary, backlog.server, f"consume --existing --rows {backlog.rows}") / 1e6
+    return float(bench(backlog.binary, backlog.server, f"consume --existing --rows {backlog.rows}")["rows_per_s"]) / 1e6
 
 
 def bytes_per_row(backlog: Backlog) -> float:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from statistics import median
 
-from servers import AUTHORIZATION, Server, tidemark
+from servers import AUTHORIZATION, Server, bench, tidemark
 
 TABLES = 1_000
 QUERIES = 5_000
@@ -15,8 +15,7 @@ QUERIES = 5_000
 
 def latency(binary: Path, rounds: int) -> Iterator[str]:
     with tidemark(binary) as server:
-        flags = f"bench write -h {server.grpc} --tables {TABLES} --rows 100"
-        subprocess.run([binary, *flags.split()], capture_output=True, check=True)
+        bench(binary, server, f"write --tables {TABLES} --rows 100")
         points = server.sql("SELECT tbname, LAST(ts) FROM tidemark_bench.meters PARTITION BY tbname")
         queries = [f"SELECT * FROM tidemark_bench.{table} WHERE ts = '{ts}';" for table, ts in points]
         over_rest(server, queries)

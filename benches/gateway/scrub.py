@@ -1,7 +1,6 @@
 """Writes and queries while the scrub reads at its default rate limit without a pause, against no scrub."""
 
 import os
-import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +9,7 @@ from pathlib import Path
 from statistics import median
 from threading import Event
 
-from servers import DATABASE, Server, tidemark
+from servers import DATABASE, Server, bench, tidemark
 
 TABLES = 1_000
 ROWS = 10_000
@@ -50,9 +49,8 @@ def write_cold_data(server: Server) -> None:
 def measure(binary: Path, server: Server) -> tuple[float, float]:
     """Returns rows written and queries answered per second. The queries differ, so no result is cached."""
     server.sql("DROP DATABASE IF EXISTS tidemark_bench")
-    flags = f"bench write -h {server.grpc} --tables {TABLES} --rows {ROWS}"
     started = time.perf_counter()
-    subprocess.run([binary, *flags.split()], capture_output=True, check=True)
+    bench(binary, server, f"write --tables {TABLES} --rows {ROWS}")
     server.sql("FLUSH DATABASE tidemark_bench")
     written = time.perf_counter()
     for number in range(QUERIES):

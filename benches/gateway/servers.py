@@ -3,13 +3,14 @@
 import http.client
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,7 +19,15 @@ from typing import Any
 TARGET = Path(os.environ["CARGO_TARGET_DIR"])
 AUTHORIZATION = "Basic cm9vdDp0YW9zZGF0YQ=="
 DATABASE = "bench"
+# The database and the topic of `tidemark bench`.
+BENCH_DATABASE = "tidemark_bench"
 NOBODY = 65534
+
+
+class Defaults:
+    """Set by the command line. `None` leaves the choice to the server."""
+
+    wal_level: int | None = None
 
 
 @dataclass
@@ -32,6 +41,8 @@ class Server:
     postgres: str = ""
     # Tidemark's data directory.
     data: Path = Path()
+    # Of the databases that the benchmarks create in Tidemark.
+    wal_level: int | None = field(default_factory=lambda: Defaults.wal_level)
 
     def client(self, name: str, *arguments: str | Path) -> list[str | Path]:
         """The command that connects psql or pgbench to this server."""
@@ -67,6 +78,21 @@ class Server:
         return [
             {column[0]: cell for column, cell in zip(result["column_meta"], row, strict=True)} for row in result["data"]
         ]
+
+    def create_database(self, name: str, options: str) -> None:
+        level = f" WAL_LEVEL {self.wal_level}" if self.wal_level else ""
+        self.sql(f"CREATE DATABASE {name} {options}{level}")
+
+    def count(self, table: str) -> int:
+        [[rows]] = self.sql(f"SELECT COUNT(*) FROM {table}")
+        return int(rows)
+
+    def metric(self, name: str) -> float:
+        """The sum of its series."""
+        values = re.findall(rf"^{name}(?:\{{.*\}})? (\S+)$", self.request("GET", "/metrics").decode(), re.MULTILINE)
+        if not values:
+            raise RuntimeError(f"there is no metric {name}")
+        return sum(map(float, values))
 
     def memory_mib(self, field: str) -> float:
         status = Path(f"/proc/{self.pid}/status").read_text()
@@ -148,7 +174,10 @@ def tidemark(
     has_postgres: bool = False,
     has_kafka: bool = False,
     extra_flags: Sequence[str] = (),
+    environment: Sequence[str] = (),
+    wal_level: int | None = None,
 ) -> Iterator[Server]:
+    """`environment` has further variables, as NAME=VALUE."""
     address, grpc, mqtt = free_address(), free_address(), free_address() if has_mqtt else "off"
     flags, postgres = ["--http", address, "--grpc", grpc, "--mqtt", mqtt, *extra_flags], free_address()
     if has_postgres:
@@ -156,17 +185,29 @@ def tidemark(
     kafka = free_address() if has_kafka else ""
     if has_kafka:
         flags += ["--kafka", kafka]
-    with TemporaryDirectory() as data, running([binary, "serve", "--data-dir", data, *flags], address) as server:
+    command: list[str | Path] = ["env", *environment, binary, "serve", *flags]
+    with TemporaryDirectory() as data, running([*command, "--data-dir", data], address) as server:
+        server.wal_level = wal_level or server.wal_level
         server.grpc, server.mqtt, server.kafka, server.data = grpc, mqtt, kafka, Path(data)
         if has_postgres:
             server.postgres = connection_string(postgres, f"user=root password=taosdata dbname={DATABASE}")
-        server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
+        server.create_database(DATABASE, "PRECISION 'ns'")
         yield server
 
 
+def bench(binary: Path, server: Server, flags: str) -> Any:
+    """Runs `tidemark bench`, and returns its report."""
+    level = ["--wal-level", str(server.wal_level)] if server.wal_level else []
+    command: list[str | Path] = [binary, "bench", *flags.split(), *level, "-h", server.grpc, "-o", "json"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise RuntimeError(f"tidemark bench {flags}: {done.stderr}")
+    return json.loads(done.stdout)
+
+
 @contextmanager
-def postgresql() -> Iterator[Server]:
-    """Has the default durability, and enough buffers to keep the benchmarks' tables in memory."""
+def postgresql(environment: Sequence[str] = ()) -> Iterator[Server]:
+    """Syncs each commit, as by default, and has enough buffers to keep the benchmarks' tables in memory."""
     root, address = postgresql_root(), free_address()
     host, port = address.split(":")
     with TemporaryDirectory() as folder:
@@ -174,7 +215,9 @@ def postgresql() -> Iterator[Server]:
         if user is not None:
             # PostgreSQL refuses to run as root, and another user may not be able to enter the target directory.
             copy = Path(folder) / "root"
-            subprocess.run(["cp", "-aT", root, copy], check=True)
+            # Hard links are much faster, but work only within one file system.
+            if subprocess.run(["cp", "-alT", root, copy], stderr=subprocess.DEVNULL, check=False).returncode:
+                subprocess.run(["cp", "-aT", root, copy], check=True)
             os.chown(folder, user, user)
             root = copy
         options = ["-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"]
@@ -185,13 +228,14 @@ def postgresql() -> Iterator[Server]:
                 listen_addresses = '{host}'
                 port = {port}
                 unix_socket_directories = ''
+                max_connections = 200
                 shared_buffers = 1GB
                 max_wal_size = 4GB
                 dynamic_shared_memory_type = mmap
                 jit = off
                 timezone = 'UTC'
             """)
-        command: list[str | Path] = [*postgresql_program(root, "postgres"), "-D", data]
+        command: list[str | Path] = ["env", *environment, *postgresql_program(root, "postgres"), "-D", data]
         with subprocess.Popen(command, user=user, group=user, cwd=folder, stderr=subprocess.DEVNULL) as process:
             try:
                 login = connection_string(address, "user=postgres dbname=postgres")

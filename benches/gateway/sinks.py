@@ -74,7 +74,7 @@ def sink_rate(binary: Path, case: Case) -> float:
     """Counts from the first delivered pack, so that joining a group and connecting are left out."""
     database = f"{DATABASE}_sink"
     with case.server() as port, tidemark(binary) as server:
-        server.sql(f"CREATE DATABASE {database} PRECISION 'ns' VGROUPS {VGROUPS}")
+        server.create_database(database, f"PRECISION 'ns' VGROUPS {VGROUPS}")
         server.sql(f"CREATE STABLE {database}.m (ts TIMESTAMP, v INT) TAGS (g INT)")
         server.sql("CREATE TABLE" + "".join(f" {database}.t{n} USING {database}.m TAGS ({n})" for n in range(TABLES)))
         server.sql(f"CREATE TOPIC readings AS STABLE {database}.m")

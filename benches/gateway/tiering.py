@@ -110,7 +110,7 @@ def wait_until(what: str, is_done: Callable[[], object]) -> None:
 def fill(server: Server, size_mib: int) -> int:
     """Gives each device a row in every second of `DAYS`, and returns the number of devices."""
     devices = math.ceil((size_mib << 20) / (DAYS * DAY_S * ROW_BYTES))
-    server.sql(f"CREATE DATABASE old VGROUPS 2 DURATION {DAYS}d KEEP 36500")
+    server.create_database("old", f"VGROUPS 2 DURATION {DAYS}d KEEP 36500")
     server.sql("CREATE STABLE old.m (ts TIMESTAMP, a DOUBLE, b DOUBLE, c DOUBLE, d DOUBLE) TAGS (n INT)")
     server.sql("CREATE TABLE old.seconds (ts TIMESTAMP, v INT)")
     for hour in range(24):
@@ -256,7 +256,7 @@ def writes(site: Site, rounds: int) -> str:
 
     def prepare() -> None:
         server.sql(f"DROP DATABASE IF EXISTS {DATABASE}")
-        server.sql(f"CREATE DATABASE {DATABASE} PRECISION 'ns'")
+        server.create_database(DATABASE, "PRECISION 'ns'")
         ingest.send(server, bodies[:1])
         os.sync()
 

@@ -21,7 +21,7 @@ def idle(binary: Path, rounds: int) -> Iterator[str]:
         time.sleep(SETTLE_SECONDS)
         before = median(server.memory_mib("RssAnon") for server in servers)
         for server in servers:
-            server.sql(f"CREATE DATABASE idle VGROUPS {VGROUPS}")
+            server.create_database("idle", f"VGROUPS {VGROUPS}")
         time.sleep(SETTLE_SECONDS)
         starts = [server.cpu_seconds() for server in servers]
         time.sleep(MEASURED_SECONDS)

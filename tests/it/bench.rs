@@ -35,7 +35,9 @@ fn it_touches_nothing_but_its_own_database() {
         report(&output);
     }
     let consume = ["bench", "consume", "--rows", "5000", "--batch", "1000", "-h", server.address()];
-    report(&tidemark().args(consume).args(["-o", "json"]).output().expect("it runs"));
+    let options = ["--commit-async", "--wal-level", "1", "-o", "json"];
+    report(&tidemark().args(consume).args(options).output().expect("it runs"));
+    assert!(server.sql("SHOW CREATE DATABASE tidemark_bench").contains(" WAL_LEVEL 1 "));
     let again = ["bench", "consume", "--existing", "--rows", "5000", "-h", server.address(), "-o", "json"];
     assert_eq!(report(&tidemark().args(again).output().expect("it runs")).1["rows"], 5_000);
     assert_eq!(look(), before);

@@ -47,6 +47,9 @@ struct Args {
     /// Vgroups of the database, where a row does not say its own.
     #[arg(long, global = true, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     vgroups: u32,
+    /// WAL_LEVEL of Tidemark's databases. With 1, it acknowledges without an fsync, as NATS and mosquitto do.
+    #[arg(long, global = true, value_parser = clap::value_parser!(u32).range(1..=2))]
+    wal_level: Option<u32>,
     /// Databases that rows are stored in beside Tidemark.
     #[arg(
         long,
@@ -158,7 +161,10 @@ async fn main() -> ExitCode {
 }
 
 async fn run(args: Args) -> Result<()> {
-    let Args { tidemark, rounds, percent, vgroups, databases, row } = args;
+    let Args { tidemark, rounds, percent, vgroups, wal_level, databases, row } = args;
+    if let Some(level) = wal_level {
+        peer::tidemark::WAL_LEVEL.get_or_init(|| level);
+    }
     let bench = Bench { tidemark, rounds, percent, vgroups, databases };
     let rows = match row {
         Row::ServeReference => return peer::reference::serve().await,

@@ -22,6 +22,9 @@ pub struct BenchArgs {
     /// Start a temporary server and benchmark it instead of --host
     #[arg(long, global = true)]
     pub embedded: bool,
+    /// WAL_LEVEL of the database. With 1, writes are acknowledged without an fsync.
+    #[arg(long, global = true, value_name = "LEVEL", value_parser = clap::value_parser!(u32).range(1..=2))]
+    pub wal_level: Option<u32>,
     /// `json` also prints the results as JSON
     #[arg(short = 'o', long = "output", value_name = "FORMAT", value_parser = ["table", "json"], default_value = "table")]
     #[arg(global = true)]
@@ -74,6 +77,9 @@ pub enum BenchCommand {
         /// Write nothing, and read --rows rows of the existing topic tidemark_bench. For benches/gateway.
         #[arg(long, hide = true, conflicts_with_all = ["kind", "batch"])]
         existing: bool,
+        /// Commit each message asynchronously, instead of automatically every five seconds
+        #[arg(long, conflicts_with = "consumers")]
+        commit_async: bool,
     },
     /// Measure write-to-delivery latency and compare it with a ping
     #[command(disable_help_flag = true)]

@@ -1,13 +1,15 @@
 //! Rows read a second from a backlog.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Connection, ConsumerSettings};
 use model::{Error, Result};
+use parking_lot::Mutex;
 
 use crate::args::{TopicKindArg, WriteMode, WriteOrder};
 use crate::report::{Report, float, now};
-use crate::target::{DATABASE, ROW_BYTES, Target, fresh_database};
+use crate::target::{DATABASE, ROW_BYTES, Target};
 use crate::write::{Load, write_all};
 
 /// Tables of the backlog.
@@ -20,9 +22,10 @@ pub(super) async fn run(
     consumers: u32,
     rows: u64,
     batch: u64,
+    commit_async: bool,
 ) -> Result<Report> {
     let connection = target.connect().await?;
-    fresh_database(&connection, "VGROUPS 2").await?;
+    target.fresh_database(&connection, 2).await?;
     create_topic(&connection, kind).await?;
     let load = Load {
         tables: TABLES,
@@ -36,7 +39,7 @@ pub(super) async fn run(
     let log_bytes = target.disk_bytes().map(|bytes| bytes.log);
     let cpu_before = target.cpu_seconds();
     let started = now();
-    let (counted, mut times) = read_all(target, consumers.max(1), load.total()).await?;
+    let (counted, mut times) = read_all(target, consumers.max(1), load.total(), commit_async).await?;
     let seconds = started.elapsed().as_secs_f64();
     let cpu = target.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
     let mut report = Report::default();
@@ -45,6 +48,7 @@ pub(super) async fn run(
     report.asked("consumers", consumers);
     report.asked("rows_asked", rows);
     report.asked("batch", batch);
+    report.asked("commits", if commit_async { "async" } else { "automatic" });
     report.measured("rows", counted);
     report.measured("seconds", seconds);
     report.measured("rows_per_s", float(counted) / seconds);
@@ -61,11 +65,16 @@ pub(super) async fn run(
 }
 
 /// Reads a backlog that the caller has prepared, such as a compressed one, from its start.
-pub(super) async fn run_on_existing(target: &Target, consumers: u32, rows: u64) -> Result<Report> {
+pub(super) async fn run_on_existing(
+    target: &Target,
+    consumers: u32,
+    rows: u64,
+    commit_async: bool,
+) -> Result<Report> {
     let connection = target.connect().await?;
     connection.sql(&format!("DROP CONSUMER GROUP IF EXISTS {GROUP} ON {DATABASE}")).await?.rows().await?;
     let started = now();
-    let (counted, _) = read_all(target, consumers.max(1), rows).await?;
+    let (counted, _) = read_all(target, consumers.max(1), rows, commit_async).await?;
     let seconds = started.elapsed().as_secs_f64();
     let mut report = Report::default();
     report.asked("benchmark", "consume");
@@ -87,13 +96,18 @@ pub(super) async fn create_topic(connection: &Connection, kind: TopicKindArg) ->
 }
 
 /// Reads until all rows have come; rows, and how long each poll took that brought some.
-async fn read_all(target: &Target, consumers: u32, rows: u64) -> Result<(u64, Vec<Duration>)> {
-    let counted = std::sync::Arc::new(std::sync::atomic::AtomicU64::new(0));
+async fn read_all(
+    target: &Target,
+    consumers: u32,
+    rows: u64,
+    commit_async: bool,
+) -> Result<(u64, Vec<Duration>)> {
+    let counted = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let mut tasks = Vec::new();
     for _ in 0..consumers {
         let connection = target.connect().await?;
         let counted = counted.clone();
-        tasks.push(tokio::spawn(async move { read(&connection, &counted, rows).await }));
+        tasks.push(tokio::spawn(async move { read(&connection, &counted, rows, commit_async).await }));
     }
     let mut times = Vec::new();
     for task in tasks {
@@ -106,20 +120,34 @@ async fn read(
     connection: &Connection,
     counted: &std::sync::atomic::AtomicU64,
     rows: u64,
+    commit_async: bool,
 ) -> Result<Vec<Duration>> {
     use std::sync::atomic::Ordering;
-    let config =
+    let mut config =
         ConsumerSettings::new(GROUP).with("auto.offset.reset", "earliest").map_err(Error::internal)?;
+    config.enable_auto_commit = !commit_async;
     let consumer = connection.consumer_with(config)?;
     consumer.subscribe([DATABASE]).await?;
     let mut times = Vec::new();
+    let failure: Arc<Mutex<Option<Error>>> = Arc::default();
     while counted.load(Ordering::Relaxed) < rows {
         // Short: another consumer may be the one that gets the last message.
         let started = now();
         let Some(message) = consumer.poll(Duration::from_millis(200)).await? else { continue };
         times.push(started.elapsed());
         counted.fetch_add(u64::try_from(message.rows_len()).unwrap_or(0), Ordering::Relaxed);
+        if commit_async {
+            let failure = Arc::clone(&failure);
+            consumer.commit_async(&message, move |committed| {
+                if let Err(error) = committed {
+                    *failure.lock() = Some(error);
+                }
+            });
+        }
+    }
+    if commit_async {
+        consumer.commit_all_sync().await?;
     }
     consumer.close().await?;
-    Ok(times)
+    failure.lock().take().map_or(Ok(times), Err)
 }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::args::TopicKindArg;
 use crate::consume::create_topic;
 use crate::report::{Report, float, now};
-use crate::target::{DATABASE, ROW_BYTES, Target, fresh_database};
+use crate::target::{DATABASE, ROW_BYTES, Target};
 use crate::values::Meters;
 
 /// Poll timeout: a latency of a queue is only told with it.
@@ -21,7 +21,7 @@ const WARM_UP: u64 = 200;
 
 pub(super) async fn run(target: &Target, rate: u64, seconds: u64, kind: TopicKindArg) -> Result<Report> {
     let connection = target.connect().await?;
-    fresh_database(&connection, "VGROUPS 1").await?;
+    target.fresh_database(&connection, 1).await?;
     create_topic(&connection, kind).await?;
     let create = format!("CREATE TABLE {DATABASE}.d0 USING {DATABASE}.meters TAGS (0, 'here')");
     connection.sql(&create).await?.rows().await?;

@@ -40,11 +40,11 @@ async fn run(args: BenchArgs) -> Result<()> {
             let load = write::Load { tables, rows, batch, clients, mode, order };
             write::run(&mut target, load).await?
         }
-        BenchCommand::Consume { consumers, rows, existing: true, .. } => {
-            consume::run_on_existing(&target, consumers, rows).await?
+        BenchCommand::Consume { consumers, rows, commit_async, existing: true, .. } => {
+            consume::run_on_existing(&target, consumers, rows, commit_async).await?
         }
-        BenchCommand::Consume { kind, consumers, rows, batch, existing: false } => {
-            consume::run(&target, kind, consumers, rows, batch).await?
+        BenchCommand::Consume { kind, consumers, rows, batch, commit_async, existing: false } => {
+            consume::run(&target, kind, consumers, rows, batch, commit_async).await?
         }
         BenchCommand::Latency { rate, seconds, kind } => latency::run(&target, rate, seconds, kind).await?,
         BenchCommand::Tables { tables, batch, clients, mode } => {

@@ -7,7 +7,7 @@ use model::Result;
 
 use crate::args::{WriteMode, WriteOrder};
 use crate::report::{Report, float, now};
-use crate::target::{DATABASE, Target, fresh_database};
+use crate::target::{DATABASE, Target};
 use crate::write::{Load, write_all};
 
 /// Runs of each query after one that warms up; the median is told.
@@ -17,7 +17,7 @@ const FILLED_WITHIN: Duration = Duration::from_mins(1);
 
 pub(super) async fn run(target: &Target, tables: u64, rows: u64) -> Result<Report> {
     let connection = target.connect().await?;
-    fresh_database(&connection, "VGROUPS 2").await?;
+    target.fresh_database(&connection, 2).await?;
     let load = Load {
         tables,
         rows,

@@ -9,7 +9,7 @@ use model::{Error, Result};
 
 use crate::args::CreateMode;
 use crate::report::{Report, float, now};
-use crate::target::{DATABASE, Target, fresh_database};
+use crate::target::{DATABASE, Target};
 
 /// Groups that the children are spread over, and places.
 const GROUPS: u64 = 1_000;
@@ -29,7 +29,7 @@ pub(super) struct Load {
 
 pub(super) async fn run(target: &mut Target, load: Load) -> Result<Report> {
     let connection = target.connect().await?;
-    fresh_database(&connection, "VGROUPS 2").await?;
+    target.fresh_database(&connection, 2).await?;
     let stable = format!(
         "CREATE STABLE {DATABASE}.devices (ts TIMESTAMP, v FLOAT) \
          TAGS (groupid INT, location VARCHAR(24), serial INT)"

@@ -23,6 +23,8 @@ const PINGS: usize = 2_000;
 pub(super) struct Target {
     options: ConnectionSettings,
     embedded: Option<(ServerProcess, TempDir)>,
+    /// The server's default if there is none.
+    wal_level: Option<u32>,
 }
 
 impl Target {
@@ -41,11 +43,28 @@ impl Target {
             None
         };
         connect::open(options.clone()).await?;
-        Ok(Self { options, embedded })
+        Ok(Self { options, embedded, wal_level: args.wal_level })
     }
 
     pub(super) async fn connect(&self) -> Result<Connection> {
         connect::open(self.options.clone()).await
+    }
+
+    /// Makes the benchmarks' database anew.
+    pub(super) async fn fresh_database(&self, connection: &Connection, vgroups: u32) -> Result<()> {
+        let wal_level = self.wal_level.map_or_else(String::new, |level| format!(" WAL_LEVEL {level}"));
+        for sql in [
+            format!("DROP TOPIC IF EXISTS {DATABASE}"),
+            format!("DROP DATABASE IF EXISTS {DATABASE}"),
+            format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS {vgroups}{wal_level}"),
+            format!(
+                "CREATE STABLE {DATABASE}.meters (ts TIMESTAMP, current FLOAT, voltage INT, phase FLOAT) \
+                 TAGS (groupid INT, location VARCHAR(24))"
+            ),
+        ] {
+            connection.sql(&sql).await?.rows().await?;
+        }
+        Ok(())
     }
 
     /// CPU seconds of our own server so far.
@@ -137,20 +156,4 @@ pub(super) fn file_write_mb_s(bytes: u64) -> Result<f64> {
         file.write_all(&block).map_err(failed)?;
     }
     Ok(float(blocks * (64 << 10)) / 1e6 / started.elapsed().as_secs_f64())
-}
-
-/// Makes the benchmarks' database anew.
-pub(super) async fn fresh_database(connection: &Connection, options: &str) -> Result<()> {
-    for sql in [
-        format!("DROP TOPIC IF EXISTS {DATABASE}"),
-        format!("DROP DATABASE IF EXISTS {DATABASE}"),
-        format!("CREATE DATABASE {DATABASE} KEEP 36500 {options}"),
-        format!(
-            "CREATE STABLE {DATABASE}.meters (ts TIMESTAMP, current FLOAT, voltage INT, phase FLOAT) \
-             TAGS (groupid INT, location VARCHAR(24))"
-        ),
-    ] {
-        connection.sql(&sql).await?.rows().await?;
-    }
-    Ok(())
 }

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use crate::args::{WriteMode, WriteOrder};
 use crate::report::{Report, float, now};
-use crate::target::{DATABASE, ROW_BYTES, Target, file_write_mb_s, fresh_database};
+use crate::target::{DATABASE, ROW_BYTES, Target, file_write_mb_s};
 use crate::values::{Meters, Reading};
 
 /// First instant, and the pause between two of one table.
@@ -49,7 +49,7 @@ enum Write {
 
 pub(super) async fn run(target: &mut Target, load: Load) -> Result<Report> {
     let connection = target.connect().await?;
-    fresh_database(&connection, "VGROUPS 2").await?;
+    target.fresh_database(&connection, 2).await?;
     create_tables(&connection, load.tables).await?;
     let Written { seconds, mut times, server_cpu, client_cpu, anonymous_bytes } =
         write_all(target, load).await?;

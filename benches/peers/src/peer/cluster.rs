@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::{Connection, ConnectionSettings, Writer, WriterOptions};
 
-use super::tidemark::{DATABASE, STABLE, Tidemark, run};
+use super::tidemark::{DATABASE, STABLE, Tidemark, create_database, run};
 use crate::error::{Error, Result};
 use crate::figures::now;
 use crate::load::METERS;
@@ -57,14 +57,10 @@ impl Cluster {
 
     /// Makes [`DATABASE`] with [`STABLE`] anew.
     pub async fn create(&self, vgroups: u64, replicas: u32) -> Result<()> {
-        for sql in [
-            format!("DROP DATABASE IF EXISTS {DATABASE}"),
-            format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS {vgroups} REPLICA {replicas}"),
-            format!("CREATE STABLE {DATABASE}.{STABLE} {METERS} TAGS (place INT)"),
-        ] {
-            run(&self.connection, &sql).await?;
-        }
-        Ok(())
+        let connection = &self.connection;
+        run(connection, &format!("DROP DATABASE IF EXISTS {DATABASE}")).await?;
+        create_database(connection, &format!("KEEP 36500 VGROUPS {vgroups} REPLICA {replicas}")).await?;
+        run(connection, &format!("CREATE STABLE {DATABASE}.{STABLE} {METERS} TAGS (place INT)")).await
     }
 
     /// A writer of [`STABLE`] with so many writes in flight.

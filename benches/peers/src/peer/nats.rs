@@ -1,4 +1,4 @@
-//! NATS with JetStream on files, which acknowledges as Tidemark's WAL_LEVEL 1 does: after the write, no fsync.
+//! NATS with JetStream on files, which acknowledges without an fsync, as Tidemark does only with `--wal-level 1`.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,7 +1,8 @@
-//! A Tidemark server, as released: durability is the default, WAL_LEVEL 1.
+//! A Tidemark server, as released. It acknowledges after an fsync, unless [`WAL_LEVEL`] is set.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use client::{Connection, ConnectionSettings, Writer, WriterOptions};
 use tempfile::TempDir;
@@ -15,6 +16,8 @@ use crate::process::Process;
 pub const DATABASE: &str = "peers";
 /// Super table of all workloads.
 pub const STABLE: &str = "meters";
+/// The level of the workloads' databases, if `--wal-level` gives one.
+pub static WAL_LEVEL: OnceLock<u32> = OnceLock::new();
 
 /// A server that ends with this.
 #[derive(Debug)]
@@ -110,7 +113,7 @@ impl Tidemark {
 
     /// Makes [`DATABASE`] with [`STABLE`].
     pub async fn create(&self, connection: &Connection, vgroups: u32, schema: Schema) -> Result<()> {
-        run(connection, &format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS {vgroups}")).await?;
+        create_database(connection, &format!("KEEP 36500 VGROUPS {vgroups}")).await?;
         let columns = schema.columns();
         run(connection, &format!("CREATE STABLE {DATABASE}.{STABLE} {columns} TAGS (place INT)")).await
     }
@@ -156,6 +159,12 @@ impl DiskBytes {
 pub async fn run(connection: &Connection, sql: &str) -> Result<()> {
     connection.sql(sql).await?.rows().await?;
     Ok(())
+}
+
+/// Makes [`DATABASE`] with `options` and [`WAL_LEVEL`].
+pub async fn create_database(connection: &Connection, options: &str) -> Result<()> {
+    let level = WAL_LEVEL.get().map_or_else(String::new, |level| format!(" WAL_LEVEL {level}"));
+    run(connection, &format!("CREATE DATABASE {DATABASE} {options}{level}")).await
 }
 
 /// Counts the rows of a table in [`DATABASE`].

@@ -12,7 +12,7 @@ use crate::figures::{Cost, Line, Meter, Ratio, count, float, median, note, now, 
 use crate::load::{Load, ROW_BYTES, Schema, instant};
 use crate::peer::cluster::{Cluster, NODES};
 use crate::peer::nats::{self, Nats};
-use crate::peer::tidemark::{DATABASE, STABLE, create_topic};
+use crate::peer::tidemark::{DATABASE, STABLE, WAL_LEVEL, create_topic};
 
 const INGEST_VGROUPS: u64 = 3;
 const INGEST_IN_FLIGHT: usize = 64;
@@ -104,13 +104,14 @@ async fn ingest(bench: &Bench) -> Result<Line> {
         single.push(one);
     }
     let ratio = Cost::speed(&replicated, &single);
+    let durability = if WAL_LEVEL.get() == Some(&1) { "WAL_LEVEL 1 without fsync" } else { "with fsync" };
     Ok(Line {
         work: format!(
             "columnar ingest of {} rows in writes of 10,000 on three nodes ({INGEST_VGROUPS} vgroups)",
             thousands(float(rows))
         ),
         ours: format!("REPLICA 3, with fsync: {}", shown(Cost::median(&replicated))),
-        reference: format!("REPLICA 1, WAL_LEVEL 1 without fsync: {}", shown(Cost::median(&single))),
+        reference: format!("REPLICA 1, {durability}: {}", shown(Cost::median(&single))),
         ratio: Ratio::HigherIsBetter(format!("{ratio:.2} of its rate")),
     })
 }

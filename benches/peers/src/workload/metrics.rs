@@ -99,9 +99,8 @@ pub async fn run(bench: &Bench) -> Result<Vec<Line>> {
 async fn start(bench: &Bench) -> Result<Tidemark> {
     let server = Tidemark::start(&bench.tidemark)?;
     // By default the whole WAL would stay on disk. What the consumer has not read still does.
-    let sql =
-        format!("CREATE DATABASE {DATABASE} KEEP 36500 WAL_RETENTION_PERIOD 30 WAL_UNREAD_PERIOD 604800");
-    tidemark::run(&server.connect().await?, &sql).await?;
+    let options = "KEEP 36500 WAL_RETENTION_PERIOD 30 WAL_UNREAD_PERIOD 604800";
+    tidemark::create_database(&server.connect().await?, options).await?;
     Ok(server)
 }
 

@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::figures::{Cost, Line, Meter, Ratio, float, median, note, now};
 use crate::peer::mosquitto::Mosquitto;
 use crate::peer::mqtt_client::MqttClient;
-use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, run};
+use crate::peer::tidemark::{DATABASE, STABLE, Tidemark, WAL_LEVEL, create_database, run};
 use crate::process::Process;
 
 pub(super) const CLIENTS: u64 = 100;
@@ -67,6 +67,9 @@ impl Load {
         let clients = connect(&address, CLIENTS).await?;
         // The first message creates the tables.
         let clients = Self { messages: 1, ..self }.publish(clients, is_telemetry).await?;
+        if !is_telemetry && let Some(level) = WAL_LEVEL.get() {
+            run(&connection, &format!("ALTER DATABASE _mqtt WAL_LEVEL {level}")).await?;
+        }
         let meter = Meter::start(&server.process)?;
         self.publish(clients, is_telemetry).await?;
         let cost = meter.stop()?;
@@ -152,7 +155,7 @@ async fn idle_mib(server: &Process, address: &str, count: u64) -> Result<f64> {
 }
 
 pub(super) async fn create_devices(connection: &Connection, vgroups: u32, count: u64) -> Result<()> {
-    run(connection, &format!("CREATE DATABASE {DATABASE} VGROUPS {vgroups}")).await?;
+    create_database(connection, &format!("VGROUPS {vgroups}")).await?;
     for n in 0..count {
         let into = format!("{DATABASE}.{STABLE}");
         run(connection, &format!("CREATE MQTT DEVICE 'd{n}' TOKEN '{}' INTO {into}", token(n))).await?;

@@ -51,8 +51,7 @@ impl Systems {
     pub(super) async fn start_empty(&mut self, bench: &Bench) -> Result<()> {
         self.ours = None;
         let (server, vgroups) = (Tidemark::start(&bench.tidemark)?, bench.vgroups.max(VGROUPS_MIN));
-        let create = format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS {vgroups}");
-        tidemark::run(&server.connect().await?, &create).await?;
+        tidemark::create_database(&server.connect().await?, &format!("KEEP 36500 VGROUPS {vgroups}")).await?;
         self.connect(server).await
     }
 

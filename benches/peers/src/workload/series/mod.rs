@@ -88,8 +88,7 @@ pub async fn counters(bench: &Bench) -> Result<Vec<Line>> {
 }
 
 async fn load(server: &Tidemark, duckdb: &mut Database, tables: &[Table]) -> Result<()> {
-    let create = format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS 2");
-    tidemark::run(&server.connect().await?, &create).await?;
+    tidemark::create_database(&server.connect().await?, "KEEP 36500 VGROUPS 2").await?;
     let connection = connect(server).await?;
     let file = tempfile::NamedTempFile::new().map_err(Error::io("cannot create a temporary file"))?;
     for table in tables {

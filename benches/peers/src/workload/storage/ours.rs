@@ -12,7 +12,7 @@ use crate::data::{Amount, Order, WRITE_ROWS, Write, number_tag, text_tag};
 use crate::error::{Error, Result};
 use crate::figures::{count, float, now};
 use crate::peer::driver::{Answer, Params};
-use crate::peer::tidemark::{DATABASE, Tidemark, run};
+use crate::peer::tidemark::{DATABASE, Tidemark, create_database, run};
 
 /// Writers at the same time.
 pub const CONNECTIONS: usize = 4;
@@ -63,7 +63,7 @@ impl Ours {
         let [number, text] = kind.tags();
         let table = kind.table();
         run(self.connection()?, &format!("DROP DATABASE IF EXISTS {DATABASE}")).await?;
-        run(self.connection()?, &format!("CREATE DATABASE {DATABASE} KEEP 36500 VGROUPS 2")).await?;
+        create_database(self.connection()?, "KEEP 36500 VGROUPS 2").await?;
         for connection in &self.connections {
             run(connection, &format!("USE {DATABASE}")).await?;
         }
