@@ -6,13 +6,13 @@ use std::time::Instant;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::{Client, Login, Publish, Reply, Version, metric, start_with, stored_messages};
-use crate::support::PATIENCE;
+use crate::support::{PATIENCE, pause_since};
 
 pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_done() {
         assert!(started.elapsed() < PATIENCE, "timed out: {what}");
-        std::thread::sleep(std::time::Duration::from_millis(20));
+        std::thread::sleep(pause_since(started));
     }
 }
 

@@ -10,11 +10,11 @@ mod trigger_syntax;
 mod triggers;
 mod windows;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use client::Connection;
 
-use crate::support::{PATIENCE, query};
+use crate::support::{PATIENCE, pause_since, query};
 
 /// The rows of a query as comma-separated text, sorted. A timestamp is its number of ticks.
 pub(crate) async fn sorted_rows(connection: &Connection, sql: &str) -> Vec<String> {
@@ -40,6 +40,6 @@ async fn caught_up(connection: &Connection) {
         };
         let Some(behind) = streams.iter().find(is_behind) else { return };
         assert!(started.elapsed() < PATIENCE, "still behind: {:?}", Vec::from_iter(behind.values()));
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(pause_since(started)).await;
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use client::{Connection, ConnectionSettings, Rows};
 use parking_lot::{Condvar, Mutex};
@@ -306,7 +306,7 @@ impl Cluster {
                 [leader] if up.contains(&leader) => return leader,
                 _ => assert!(started.elapsed() < PATIENCE, "group {vgroup} has the leaders {leaders:?}"),
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(super::pause_since(started)).await;
         }
     }
 
@@ -319,7 +319,7 @@ impl Cluster {
             let connection = self.connect_to(id).await;
             while let Err(problem) = health(&connection).await {
                 assert!(started.elapsed() < PATIENCE, "dnode {id} sees an unhealthy cluster: {problem}");
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                tokio::time::sleep(super::pause_since(started)).await;
             }
         }
     }

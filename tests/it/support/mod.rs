@@ -58,7 +58,8 @@ pub use log::Log;
 pub use polling::{POLL_INTERVAL, Sentinel, next_message, read_to_the_end, refusal};
 pub use port::ReservedPort;
 pub use sdk::{
-    Shares, connect, connect_postgres, consumer, number, query, run, shares, sql_refusal, wait_for,
+    Shares, connect, connect_postgres, consumer, number, pause_since, query, run, shares, sql_refusal,
+    wait_for,
 };
 pub use seeds::seeds;
 pub use segments::has_compressed_segment;

@@ -75,8 +75,13 @@ pub async fn wait_for<F: Future<Output = bool>>(what: &str, mut done: impl FnMut
     let started = Instant::now();
     while !done().await {
         assert!(started.elapsed() < PATIENCE, "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(pause_since(started)).await;
     }
+}
+
+/// The pause between two queries for a condition. It grows, so that a long wait leaves the cores to the tests that work.
+pub fn pause_since(started: Instant) -> Duration {
+    (started.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_millis(300))
 }
 
 /// Vgroups of a group by owner; `None` owns what nobody does.
