@@ -51,6 +51,17 @@ def assert_releases_are_shown(cluster):
     settled(check)
 
 
+def assert_durability(cluster, level, period_ms):
+    """Of the load's database, which the old release has created with its defaults."""
+    query = "SELECT `wal_level`, `wal_fsync_period` FROM information_schema.ins_databases WHERE name = 'plant'"
+
+    def check():
+        for node in cluster.nodes:
+            assert node.sql(query) == [{"wal_level": level, "wal_fsync_period": period_ms}]
+
+    settled(check)
+
+
 def one_format_raised(cluster, leader):
     return NEW.level in cluster.formats()
 

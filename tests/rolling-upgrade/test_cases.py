@@ -126,7 +126,10 @@ def test_case_5_a_repetition_completes_it_after_a_kill(cluster, step, role):
 
 def test_case_6_the_old_release_cannot_return(cluster, load):
     cluster.upgrade()
+    finalization.assert_durability(cluster, level=1, period_ms=3000)
     finalization.finalize(cluster)
+    finalization.assert_durability(cluster, level=2, period_ms=0)
+    assert "ALTER DATABASE `plant` WAL_LEVEL 1" in "".join(node.log.read_text() for node in cluster.nodes)
     load.await_progress()
     assert not load.errors
 
