@@ -39,13 +39,13 @@ use window::Window;
 /// Options for a [`Writer`].
 #[derive(Clone, Debug)]
 pub struct WriterOptions {
-    /// Maximum number of unacknowledged writes. Defaults to 64.
+    /// Maximum number of unacknowledged writes. Defaults to 2,048. Their values are also limited to about 32 MiB.
     pub in_flight: usize,
 }
 
 impl Default for WriterOptions {
     fn default() -> Self {
-        Self { in_flight: 64 }
+        Self { in_flight: 2_048 }
     }
 }
 
@@ -223,7 +223,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Waits until the values of the unacknowledged writes take at most about `bytes_max`. This bounds their memory
+    /// Waits until the values of the unacknowledged writes take at most about `bytes_max`. This lowers their memory
     /// without leaving the server idle, as [`Self::flush`] would. It reports no outcome.
     pub async fn wait_for_backlog(&self, bytes_max: usize) {
         self.shared.wait_until(|window| (window.bytes() <= bytes_max).then_some(())).await;

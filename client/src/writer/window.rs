@@ -20,6 +20,8 @@ use super::join::Joined;
 use super::routes::{Route, Routes, StreamId};
 use crate::retry::{RetryPolicy, cost};
 
+/// The window is full once the values of its writes take this much.
+const BYTES_MAX: usize = 32 << 20;
 /// While so many requests for a vgroup are unanswered, small writes for it wait and share the next.
 const REQUESTS_IN_FLIGHT: usize = 2;
 /// They wait at most this long, so that they reach consumers and the next fsync while earlier answers wait for the disk.
@@ -105,6 +107,8 @@ pub(super) struct Window {
     newest: BTreeMap<u32, u64>,
     /// Writes in all entries.
     writes: usize,
+    /// Of all entries.
+    bytes: usize,
     next_id: u64,
     /// By request id.
     sent: BTreeMap<u64, Sent>,
@@ -117,8 +121,8 @@ pub(super) struct Window {
 }
 
 impl Entry {
-    fn new(vgroup: u32, write: WriteBlock, expected_bytes: usize) -> Self {
-        let (bytes, mut writes) = (bytes(&write), Joined::expecting(expected_bytes));
+    fn new(vgroup: u32, write: WriteBlock, bytes: usize, expected_bytes: usize) -> Self {
+        let mut writes = Joined::expecting(expected_bytes);
         writes.push(write, bytes);
         Self {
             vgroup,
@@ -135,11 +139,10 @@ impl Entry {
     }
 
     /// Adds a write, or returns it if writes may not join any more.
-    fn join(&mut self, write: WriteBlock) -> Option<WriteBlock> {
+    fn join(&mut self, write: WriteBlock, bytes: usize) -> Option<WriteBlock> {
         let is_new = self.state == State::Unsent && self.refusals == 0 && self.counted == 0;
         let is_open = is_new && self.one_by_one.is_none() && !self.is_full;
         let Some(writes) = Arc::get_mut(&mut self.writes).filter(|_| is_open) else { return Some(write) };
-        let bytes = bytes(&write);
         writes.push(write, bytes);
         self.bytes = self.bytes.saturating_add(bytes);
         self.is_full = bytes >= LARGE_BYTES || self.bytes >= SHARED_BYTES;
@@ -194,6 +197,7 @@ impl Window {
             unsent_from: 0,
             newest: BTreeMap::new(),
             writes: 0,
+            bytes: 0,
             next_id: 1,
             sent: BTreeMap::new(),
             in_flight: BTreeMap::new(),
@@ -209,7 +213,7 @@ impl Window {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.writes < self.room
+        self.writes < self.room && self.bytes < BYTES_MAX
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -217,8 +221,8 @@ impl Window {
     }
 
     /// About the size of the values of all writes.
-    pub(super) fn bytes(&self) -> usize {
-        self.entries.iter().map(|entry| entry.bytes).fold(0, usize::saturating_add)
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -228,18 +232,20 @@ impl Window {
     /// Takes a write in; the caller has looked for room. Returns whether there may be a request to send that there was not
     /// before.
     pub(super) fn push(&mut self, mut write: WriteBlock, vgroup: u32) -> bool {
+        let bytes = bytes(&write);
         self.writes += 1;
+        self.bytes += bytes;
         let newest = self.newest.get(&vgroup).and_then(|number| self.place(*number));
         let mut expected_bytes = 0;
         if let Some(entry) = newest.and_then(|at| self.entries.get_mut(at)) {
             expected_bytes = entry.bytes.min(SHARED_BYTES);
-            match entry.join(write) {
+            match entry.join(write, bytes) {
                 Some(refused) => write = refused,
                 None => return entry.is_full,
             }
         }
         self.newest.insert(vgroup, self.first + self.entries.len() as u64);
-        self.entries.push_back(Entry::new(vgroup, write, expected_bytes));
+        self.entries.push_back(Entry::new(vgroup, write, bytes, expected_bytes));
         true
     }
 
@@ -351,6 +357,7 @@ impl Window {
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.state == State::Done) {
             self.first += 1;
             self.writes -= entry.writes.len();
+            self.bytes -= entry.bytes;
         }
     }
 
@@ -376,7 +383,7 @@ impl Window {
     pub(super) fn give_up(&mut self, error: Error) {
         self.first += self.entries.len() as u64;
         let unfinished = self.entries.drain(..).filter(|entry| entry.state != State::Done);
-        self.writes = 0;
+        (self.writes, self.bytes) = (0, 0);
         self.outcomes.fail(unfinished.map(|entry| VgroupId(entry.vgroup)), error);
     }
 
@@ -608,6 +615,18 @@ mod tests {
         }
         assert!(window.is_empty());
         assert_eq!(window.take_result().unwrap(), 20, "rows count once");
+    }
+
+    #[test]
+    fn large_writes_fill_the_window_before_their_number_does() {
+        let mut window = window(usize::MAX);
+        push(&mut window, BYTES_MAX / size_of::<i64>() / 2, &[2, 2]);
+        assert!(!window.has_room());
+        sent(&mut window, NOW);
+        window.answered(1, Ok(1), NOW);
+        assert!(window.has_room());
+        window.give_up(Error::of(Code::Unreachable));
+        assert_eq!(window.bytes(), 0);
     }
 
     #[test]

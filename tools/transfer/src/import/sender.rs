@@ -5,9 +5,6 @@ use import::{Batch, Child, Destination};
 use model::{Error, Result};
 use tokio::runtime::Handle;
 
-/// Bounds the memory of writes that the server has not acknowledged.
-const UNACKNOWLEDGED_BYTES_MAX: usize = 32 << 20;
-
 pub(super) struct Sender {
     writer: Writer,
     runtime: Handle,
@@ -46,7 +43,6 @@ impl import::Writer for Sender {
 
 impl Destination for Sender {
     fn write(&mut self, batch: Batch, children: &[Child]) -> Result<()> {
-        self.runtime.block_on(self.writer.wait_for_backlog(UNACKNOWLEDGED_BYTES_MAX));
         // Later tables are named when they get rows, while the server is busy with these.
         let needed = batch.tables.iter().max().map_or(0, |last| last + 1);
         for Child { name, tags } in children.iter().take(needed).skip(self.tables.len()) {

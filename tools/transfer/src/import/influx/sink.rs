@@ -17,7 +17,6 @@ use super::select::Point;
 use super::table::{Key, Need, Table, qualified, statements};
 
 const PENDING_BYTES_MAX: usize = 16 << 20;
-const UNACKNOWLEDGED_BYTES_MAX: usize = 32 << 20;
 /// The server refuses a whole batch if one of its rows leaves KEEP on the way.
 const KEEP_MARGIN_NS: i64 = 600_000_000_000;
 /// No number or boolean has a longer text.
@@ -164,7 +163,6 @@ impl<'a> Sink<'a> {
         for (layout, rows) in layouts {
             let table = self.table()?;
             let batch = batch(table, &layout, &rows, &children)?;
-            table.writer.wait_for_backlog(UNACKNOWLEDGED_BYTES_MAX).await;
             if let Err(error) = table.writer.write(batch).await {
                 // If an earlier write has failed, only the flush tells why.
                 return table.writer.flush().await.and(Err(error));
