@@ -3,6 +3,9 @@
 //! Writers that an fsync has answered usually send their next writes at once. If the first of them started the next fsync,
 //! the others would wait for two. So that fsync waits until as many writers have arrived as were answered, but at most
 //! for a quarter of the last one's duration. A lone writer therefore never waits.
+//!
+//! On a fast disk, that is less than a writer's round trip. An fsync that only commits wait for would then delay the next write.
+//! So it waits a little longer.
 
 use std::time::Duration;
 
@@ -10,19 +13,22 @@ use tokio::time::Instant;
 
 /// The longest wait, so that one stalled fsync does not delay the next.
 const WAIT_MAX: Duration = Duration::from_millis(25);
+/// Commits wait at least this long after the writers were answered.
+const COMMIT_WAIT_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Gathering {
     /// The writers that were answered and have not returned.
     missing: u32,
-    deadline: Option<Instant>,
+    /// When they were answered, and how long other writers wait for them.
+    wait: Option<(Instant, Duration)>,
 }
 
 impl Gathering {
     /// An fsync that took `duration` has answered this many writers.
     pub(crate) fn answered(&mut self, writers: u32, duration: Duration, now: Instant) {
         if writers > 0 {
-            *self = Self { missing: writers, deadline: Some(now + (duration / 4).min(WAIT_MAX)) };
+            *self = Self { missing: writers, wait: Some((now, (duration / 4).min(WAIT_MAX))) };
         }
     }
 
@@ -32,8 +38,10 @@ impl Gathering {
     }
 
     /// How much longer the next fsync waits, unless writers arrive.
-    pub(crate) fn remaining(&self, now: Instant) -> Option<Duration> {
-        self.deadline.filter(|deadline| self.missing > 0 && now < *deadline).map(|deadline| deadline - now)
+    pub(crate) fn remaining(&self, has_writers: bool, now: Instant) -> Option<Duration> {
+        let (since, wait) = self.wait.filter(|_| self.missing > 0)?;
+        let deadline = since + if has_writers { wait } else { wait.max(COMMIT_WAIT_MIN) };
+        (now < deadline).then(|| deadline - now)
     }
 }
 
@@ -59,15 +67,15 @@ mod tests {
             sending.sort_unstable_by(|a, b| b.cmp(a));
             let mut due = (!waiting.is_empty()).then_some(now);
             // Without a waiter, no fsync is due.
-            while let Some((at, weight)) = sending
-                .pop_if(|(at, _)| due.is_none() || *at <= now + gathering.remaining(now).unwrap_or_default())
-            {
+            while let Some((at, weight)) = sending.pop_if(|(at, _)| {
+                due.is_none() || *at <= now + gathering.remaining(true, now).unwrap_or_default()
+            }) {
                 now = now.max(at);
                 due = due.or(Some(now));
                 gathering.arrived(weight);
                 waiting.push(weight);
             }
-            now += gathering.remaining(now).unwrap_or_default();
+            now += gathering.remaining(true, now).unwrap_or_default();
             longest = longest.max(now - due.unwrap());
             now += FSYNC;
             let answered = std::mem::take(&mut waiting);
@@ -101,14 +109,24 @@ mod tests {
     }
 
     #[test]
+    fn on_a_fast_disk_a_commit_waits_for_the_writer_and_not_the_reverse() {
+        let (mut gathering, answered) = (Gathering::default(), Instant::now());
+        gathering.answered(2, Duration::from_micros(100), answered);
+        let now = answered + COMMIT_WAIT_MIN / 2;
+        assert_eq!(gathering.remaining(false, now), Some(COMMIT_WAIT_MIN / 2));
+        assert_eq!(gathering.remaining(true, now), None);
+        assert_eq!(gathering.remaining(false, answered + COMMIT_WAIT_MIN), None);
+    }
+
+    #[test]
     fn writers_that_have_left_cost_one_bounded_wait() {
         let (mut gathering, now) = (Gathering::default(), Instant::now());
         gathering.answered(16, Duration::from_mins(1), now);
         gathering.arrived(1);
-        assert_eq!(gathering.remaining(now), Some(WAIT_MAX));
-        assert_eq!(gathering.remaining(now + WAIT_MAX), None);
+        assert_eq!(gathering.remaining(true, now), Some(WAIT_MAX));
+        assert_eq!(gathering.remaining(true, now + WAIT_MAX), None);
         gathering.answered(1, FSYNC, now);
         gathering.arrived(1);
-        assert_eq!(gathering.remaining(now), None);
+        assert_eq!(gathering.remaining(true, now), None);
     }
 }

@@ -126,19 +126,23 @@ impl Syncer {
         }
         let mut waiting = self.waiting.lock();
         waiting.gathering.arrived(waiter.writers);
-        if self.gathering_left(&waiting).is_none() {
-            self.gathered.notify_one();
-        }
         // Under the lock: whoever publishes durability serves the waiters afterwards.
         if waiter.version < wal.durable_next() {
-            return waiter.succeed();
-        }
-        if wal.is_poisoned() {
+            waiter.succeed();
+        } else if wal.is_poisoned() {
             let unknown = || Error::with(Code::Io, "log is read-only after a failed fsync");
-            return waiter.fail(failure().unwrap_or_else(unknown));
+            waiter.fail(failure().unwrap_or_else(unknown));
+        } else {
+            waiting.waiters.push(waiter);
         }
-        waiting.waiters.push(waiter);
+        let (is_due, is_gathered) = (!waiting.waiters.is_empty(), self.gathering_left(&waiting).is_none());
         drop(waiting);
+        if is_gathered {
+            self.gathered.notify_one();
+        }
+        if !is_due {
+            return;
+        }
         self.work.notify_one();
         self.hurry.notify_one();
     }
@@ -218,7 +222,8 @@ impl Syncer {
 
     fn gathering_left(&self, waiting: &Waiting) -> Option<Duration> {
         let is_small = self.unsynced_bytes.load(Ordering::Acquire) < GATHERED_BYTES_MAX;
-        waiting.gathering.remaining(Instant::now()).filter(|_| is_small)
+        let has_writers = waiting.waiters.iter().any(|waiter| waiter.writers > 0);
+        waiting.gathering.remaining(has_writers, Instant::now()).filter(|_| is_small)
     }
 
     /// Ends the task that fsyncs.
