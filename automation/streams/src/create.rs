@@ -7,11 +7,10 @@ use engine::{Outcome, Session, StatementContext};
 use mnode::{ColumnSpec, StableSpec, StreamChange};
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
 use model::{Code, ColumnDef, DatabaseInfo, Error, Result, TableSchema, TableUid};
-use query::ast::{CreateStream, Expr, ObjectName, SetExpr, any};
-use query::function::counter::CounterFunction;
+use query::ast::{CreateStream, ObjectName};
 use query::parser::parse_create_stream;
 use query::source::{Relation, RelationKind};
-use query::stream::{FittedPlan, Partitioning, StreamPlan, WindowKind, analyze};
+use query::stream::{FittedPlan, Partitioning, StreamPlan, analyze};
 use routing::MetadataChange;
 
 use crate::service::Streams;
@@ -59,8 +58,6 @@ impl Streams {
         let keep =
             SourceKeep::new(&source.database.options, source_parent, source.name(), source_uid, policy);
         let keep_note = check_keep(&create, &plan, keep)?;
-        let source_stable = source_parent.unwrap_or(source_uid);
-        let corrections_note = self.corrections_note(&create, &plan, &source.database.name, source_stable);
         let database = self.engine.readable_database(session, target_database);
         let database = Arc::clone(&database.map_err(|error| error.or_at(target.at.0))?.info);
         // Before the offsets are taken, so that it counts no row that the stream will process.
@@ -102,7 +99,7 @@ impl Streams {
             Err(error) if matches!(error.code(), Code::StreamCycle | Code::StreamTargetInvalid) => {
                 Err(error.or_at(target.at.0))
             }
-            result => result.map(|()| outcome(&create, [keep_note, note, corrections_note])),
+            result => result.map(|()| outcome(&create, [keep_note, note])),
         }
     }
 
@@ -154,32 +151,6 @@ impl Streams {
             .await
     }
 
-    /// A stream with counters corrects its closed windows by default, which a stream on its target would find late.
-    fn corrections_note(
-        &self,
-        create: &CreateStream,
-        plan: &StreamPlan,
-        database: &str,
-        stable: TableUid,
-    ) -> Option<String> {
-        if !create.ignore_expired || plan.window() == WindowKind::Rows || plan.has_counters() {
-            return None;
-        }
-        let metadata = self.engine.metadata();
-        let writer =
-            metadata.streams().find(|of| of.target_database == database && of.target_uid == stable)?;
-        let remedy =
-            if create.translation.is_some() { "without IGNORE_DISORDER" } else { "with IGNORE EXPIRED 0" };
-        has_counter(&parse_create_stream(&writer.sql).ok()?).then(|| {
-            format!(
-                "stream {} will ignore late corrections of the counter results in {}; \
-                 to include them, drop the stream and create it {remedy}",
-                create.name,
-                plan.source()
-            )
-        })
-    }
-
     /// The first timestamp that the target's KEEP allows.
     async fn target_kept_from(
         &self,
@@ -228,13 +199,6 @@ impl Streams {
     }
 }
 
-fn has_counter(create: &CreateStream) -> bool {
-    let SetExpr::Select(select) = &create.query.body else { return false };
-    let is_call =
-        |part: &Expr| matches!(part, Expr::Function { name, .. } if CounterFunction::named(name).is_some());
-    select.expressions().into_iter().any(|expr| any(expr, is_call))
-}
-
 /// Refuses windows that KEEP cannot hold. If only single tables would lose their results, it returns a note.
 fn check_keep(create: &CreateStream, plan: &StreamPlan, keep: SourceKeep) -> Result<Option<String>> {
     let check = |minutes| TooLong::check(create, plan.precision(), minutes);
@@ -252,7 +216,7 @@ fn check_keep(create: &CreateStream, plan: &StreamPlan, keep: SourceKeep) -> Res
 }
 
 /// Joins `notes` with what a translated statement does differently.
-fn outcome(create: &CreateStream, notes: [Option<String>; 3]) -> Outcome {
+fn outcome(create: &CreateStream, notes: [Option<String>; 2]) -> Outcome {
     let translation = create.translation.as_ref().filter(|translation| !translation.differences.is_empty());
     let differences = translation.map(|translation| {
         format!("stream {} differs from TDengine: {}", create.name, translation.differences.join("; "))

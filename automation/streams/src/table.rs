@@ -84,7 +84,7 @@ impl Streams {
                 let ignored = &stream.progress.ignored;
                 let definition = options.as_ref().zip(source);
                 let short_keep = definition.and_then(|(create, source)| too_long(stream, create, source));
-                let message = joined([message(stream, &lag, precision, delay_ticks), short_keep]);
+                let message = joined([message(stream, &lag, precision), short_keep]);
                 table.push([
                     stream.name.as_str().into(),
                     of_source(&stream.source_database),
@@ -177,12 +177,7 @@ const fn status(stream: &Stream) -> &'static str {
 }
 
 /// Why the target may be out of date.
-fn message(
-    stream: &Stream,
-    lag: &Result<u64>,
-    precision: Option<Precision>,
-    delay_ticks: Option<i64>,
-) -> Option<String> {
+fn message(stream: &Stream, lag: &Result<u64>, precision: Option<Precision>) -> Option<String> {
     let progress = &stream.progress;
     let show = |time: Option<i64>| Some(format_timestamp(time?, precision?, Zone::UTC));
     let finals = left_final(&progress.finals, show(progress.finals.time));
@@ -191,16 +186,12 @@ fn message(
         (Some((_, text)), _) => joined([Some(text.clone()), finals]),
         (None, Err(error)) => Some(format!("the lag is unknown: {}", error.message())),
         _ if progress.backfill.is_some() => Some("computing from stored rows".to_owned()),
-        _ => {
-            let watermark =
-                progress.max_time.zip(delay_ticks).map(|(time, delay)| time.saturating_sub(delay));
-            joined([
-                left_out(progress, show(watermark)),
-                dated_ahead(&progress.future, show(progress.future.time)),
-                finals,
-                show(progress.small_drop).as_deref().map(took_small_drop),
-            ])
-        }
+        _ => joined([
+            left_out(progress),
+            dated_ahead(&progress.future, show(progress.future.time)),
+            finals,
+            show(progress.small_drop).as_deref().map(took_small_drop),
+        ]),
     }
 }
 
@@ -240,7 +231,7 @@ fn took_small_drop(time: &str) -> String {
 /// `time` is that of the last future row.
 fn dated_ahead(future: &FutureRows, time: Option<String>) -> Option<String> {
     Some(format!(
-        "{} dated over a day ahead did not move the watermark, the last in table {} at {}: \
+        "{} dated over a day ahead closed no window, the last in table {} at {}: \
          check the clocks of that device and of the server, and delete wrong rows",
         counted(future.rows, "row"),
         future.table.as_ref()?,
@@ -249,12 +240,14 @@ fn dated_ahead(future: &FutureRows, time: Option<String>) -> Option<String> {
 }
 
 /// What the stream has left out and no recomputation has applied, and why.
-fn left_out(progress: &StreamProgress, watermark: Option<String>) -> Option<String> {
+fn left_out(progress: &StreamProgress) -> Option<String> {
     let StreamProgress { ignored, finals, .. } = progress;
-    let watermark = watermark.map(|time| format!("the watermark is at {time}, ")).unwrap_or_default();
-    let closed = format!("for closed windows ({watermark}see WATERMARK and IGNORE EXPIRED)");
     let causes = [
-        (ignored.expired_rows.saturating_sub(finals.applied_late_rows), "late row", closed.as_str()),
+        (
+            ignored.expired_rows.saturating_sub(finals.applied_late_rows),
+            "late row",
+            "because of IGNORE EXPIRED 1",
+        ),
         (
             ignored.untreated_rows.saturating_sub(finals.applied_untreated_rows),
             "row",

@@ -146,7 +146,7 @@ impl FittedPlan {
         self.tags.iter().map(|(_, source)| origin(source)).collect()
     }
 
-    fn identity_start(&self, batch: &RecordBatch) -> Result<usize> {
+    pub(super) fn identity_start(&self, batch: &RecordBatch) -> Result<usize> {
         let start = batch.num_columns().checked_sub(self.identity.len());
         start.ok_or_else(|| Error::internal("result lacks the partition keys"))
     }
@@ -205,7 +205,7 @@ fn suffix(target: &str, group_id: u64) -> String {
 }
 
 /// Hashes a kind and a length with each value, so that different lists of keys give different input.
-fn hash_value(hasher: &mut Sha256, value: &Value) {
+pub(super) fn hash_value(hasher: &mut Sha256, value: &Value) {
     let mut add = |kind: u8, bytes: &[u8]| {
         hasher.update([kind]);
         hasher.update((bytes.len() as u64).to_le_bytes());

@@ -21,6 +21,7 @@ mod retype;
 mod selectors;
 mod source;
 mod syntax;
+mod table_group;
 mod target;
 mod value;
 mod view;
@@ -29,6 +30,7 @@ pub use analyze::analyze;
 pub use child::{Child, TagOrigin, is_stream_child};
 pub use counters::CounterSeries;
 pub use ranges::{Cover, Reach, Segment};
+pub use table_group::TableGroup;
 pub use value::value_at;
 pub use view::{ViewStream, translate_view, view_statement, view_stream_name};
 

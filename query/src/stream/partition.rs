@@ -17,6 +17,8 @@ pub(super) struct Partitions {
     /// PARTITION BY, followed by the source's tags that only TAGS or SUBTABLE use. Tags and names of the target's
     /// children are functions of these keys.
     pub(super) keys: Vec<PartitionBy>,
+    /// The positions of the keys that have one value in each table.
+    pub(super) table_keys: Vec<usize>,
     /// Whether a partition can have rows of several tables.
     pub(super) merges_tables: bool,
     /// The entries of TAGS, each with its declared type.
@@ -47,7 +49,8 @@ impl Partitions {
             (true, true) if !merges_tables => Partitioning::PerTable,
             _ => Partitioning::Other,
         };
-        let mut partitions = Self { kind, keys, merges_tables, tags: Vec::new(), named_keys, subtable: None };
+        let (tags, table_keys) = (Vec::new(), Vec::new());
+        let mut partitions = Self { kind, keys, table_keys, merges_tables, tags, named_keys, subtable: None };
         for tag in &create.tags {
             let value = partitions.tag_value(tag, source).map_err(|error| error.or_at(tag.at.0))?;
             partitions.tags.push((value, tag.data_type));
@@ -55,6 +58,9 @@ impl Partitions {
         if let Some(subtable) = &create.subtable {
             partitions.subtable = Some(partitions.subtable_value(subtable.clone(), source)?);
         }
+        let keys = partitions.keys.iter().enumerate();
+        partitions.table_keys =
+            keys.filter(|(_, key)| source.is_constant_per_table(&key.expr)).map(|(index, _)| index).collect();
         Ok(partitions)
     }
 

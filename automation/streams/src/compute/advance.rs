@@ -44,7 +44,7 @@ pub(super) async fn advance(cx: &mut Context<'_>, worker: &mut Worker, now_ns: i
         due.horizon = plan.first_open(due.edge);
     }
     let Some(latest) = owners.values().map(|due| due.horizon).max() else { return Ok(Some(now_ns)) };
-    if worker.schedule.close_before(latest) {
+    if worker.schedule.close_before(plan, latest) {
         return Ok(None);
     }
     if plan.window().is_variable() {

@@ -73,12 +73,11 @@ impl Pass {
         let whole = range(since.unwrap_or(i64::MIN), i64::MAX);
         let rest = range(next_time.unwrap_or(whole.first), i64::MAX);
         let time_limit = Schedule::time_limit(cx.plan(), cx.statement.now_ns);
-        let unseen =
-            range(worker.schedule.watermark().max_time().unwrap_or(i64::MIN).min(time_limit), time_limit);
+        let unseen = range(worker.schedule.max_time().unwrap_or(i64::MIN).min(time_limit), time_limit);
         let stored = source_extent(cx, None, unseen).await?;
         let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
-        if let Some(newest) = newest.or(worker.schedule.watermark().max_time()) {
-            worker.schedule.note_stored(cx.plan(), newest);
+        if let Some(newest) = newest.or(worker.schedule.max_time()) {
+            worker.schedule.note_stored(cx.plan(), newest, whole);
         }
         worker.schedule.future.note_stored_after(time_limit);
         let windows =

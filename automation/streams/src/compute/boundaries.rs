@@ -15,12 +15,12 @@ use query::stream::{Partitioning, Segment, StreamPlan, WindowKind};
 use super::children::{Children, child_of};
 use super::context::{Budget, Context};
 use super::job::{Job, Source};
+use super::open::Open;
 use super::part::Part;
 use super::piece::Piece;
 use super::ranges::{RangeSet, hull, range};
 use super::scope::Scope;
 use super::search::Search;
-use super::watermark::Watermark;
 
 /// What the probe found in one partition.
 #[derive(Default)]
@@ -28,6 +28,8 @@ struct Probed {
     /// Set unless partitions are tables, or the child cannot be stored.
     child: Option<Arc<TableName>>,
     segments: Vec<Segment>,
+    /// The first time in which a table of the partition waits.
+    held_from: Option<i64>,
 }
 
 /// Returns a job for each round of probing that settled some partitions.
@@ -37,16 +39,16 @@ pub(super) async fn jobs(
     piece: &Piece,
     mut pending: Vec<Part>,
     search: &mut Search,
-    watermark: &Watermark,
+    open: &Open<'_>,
 ) -> Result<Vec<Job>> {
     let plan = cx.plan();
     let (mut jobs, mut needed_ticks, mut rounds) = (Vec::new(), Vec::new(), [0, 0]);
     while !pending.is_empty() {
         let dirty = hull(pending.iter().map(|part| part.dirty.hull()));
-        let probed = widen(plan, dirty, rounds.map(|round| search.distance(round)), watermark.max_time());
-        let found = probe(cx, children, piece, &pending, probed).await?;
+        let probed = widen(plan, dirty, rounds.map(|round| search.distance(round)), open.max_time);
+        let found = probe(cx, children, piece, &pending, probed, open).await?;
         let mut round =
-            Round { plan, probed, watermark: watermark.get(), is_short: [false; 2], needed_ticks };
+            Round { plan, probed, watermark: open.watermark_max, is_short: [false; 2], needed_ticks };
         let mut job = Job::new(Source::Range(probed));
         pending.retain(|part| round.assign(part, &found, &mut job).is_none());
         jobs.extend((!job.is_empty()).then_some(job));
@@ -82,6 +84,7 @@ async fn probe(
     piece: &Piece,
     parts: &[Part],
     time: TimeRange,
+    open: &Open<'_>,
 ) -> Result<HashMap<String, Probed>> {
     let (plan, mut budget) = (cx.plan(), Budget::of(piece));
     let tables = parts.iter().filter_map(Part::table_name);
@@ -98,11 +101,12 @@ async fn probe(
                         let child = child_of(cx, &batch, rows.start)?;
                         // Its results are not computed, so each probe counts as one.
                         cx.skipped_results += usize::from(child.is_none());
-                        new.insert(Probed { child, segments: Vec::new() })
+                        new.insert(Probed { child, ..Probed::default() })
                     }
                 }),
             };
             let Some(partition) = partition else { continue };
+            partition.held_from = open.held(plan, &batch, rows.start)?.map(|held| held.hull().first);
             for row in rows {
                 let segment = plan.segment(&batch, row)?;
                 budget.charge(segment.time.first, 0)?;
@@ -120,7 +124,8 @@ async fn probe(
 struct Round<'a> {
     plan: &'a StreamPlan,
     probed: TimeRange,
-    watermark: Option<i64>,
+    /// No table has passed it.
+    watermark: i64,
     /// Whether some partition lacks a boundary before its changes, and after them.
     is_short: [bool; 2],
     /// For each settled partition, how far before its changes the boundary was.
@@ -131,23 +136,21 @@ impl Round<'_> {
     /// Adds the part to `job`, or returns `None` if a boundary is missing.
     fn assign(&mut self, part: &Part, found: &HashMap<String, Probed>, job: &mut Job) -> Option<()> {
         if let Some(table) = part.table_name() {
-            let segments = found.get(table).map(|partition| partition.segments.as_slice());
-            job.add(part, self.scope(part, segments.unwrap_or_default())?);
+            job.add(part, self.scope(part, found.get(table))?);
         } else if self.plan.partitioning() == Partitioning::Single {
             let only = found.values().next();
-            let scope =
-                self.scope(part, only.map(|partition| partition.segments.as_slice()).unwrap_or_default())?;
+            let scope = self.scope(part, only)?;
             if let Some(child) = only.and_then(|partition| partition.child.clone()) {
                 job.add_child(child, scope.clone());
             }
             job.add(part, scope);
         } else {
             // A partition that the probe did not find may have lost its rows, and still have results.
-            let unseen = self.scope(part, &[]);
-            let seen =
-                found.values().filter_map(|partition| Some((partition.child.as_ref()?, &partition.segments)));
-            let seen =
-                Vec::from_iter(seen.map(|(child, segments)| Some((child, self.scope(part, segments)?))));
+            let unseen = self.scope(part, None);
+            let seen = found.values().filter_map(|partition| Some((partition.child.as_ref()?, partition)));
+            let seen = Vec::from_iter(
+                seen.map(|(child, partition)| Some((child, self.scope(part, Some(partition))?))),
+            );
             let seen = seen.into_iter().collect::<Option<Vec<_>>>()?;
             job.add(part, unseen?);
             for (child, scope) in seen {
@@ -157,7 +160,8 @@ impl Round<'_> {
         Some(())
     }
 
-    fn scope(&mut self, part: &Part, segments: &[Segment]) -> Option<Scope> {
+    fn scope(&mut self, part: &Part, partition: Option<&Probed>) -> Option<Scope> {
+        let segments = partition.map(|partition| partition.segments.as_slice()).unwrap_or_default();
         let dirty = part.dirty.hull();
         let reach = self.plan.reach(dirty, self.probed, segments);
         let [before, after] = &mut self.is_short;
@@ -167,7 +171,7 @@ impl Round<'_> {
         if let Some(evidence) = self.boundary_evidence(keys.first, segments) {
             self.needed_ticks.push(dirty.first.saturating_sub(evidence));
         }
-        Some(part.scope(RangeSet::of(keys), self.open_from(segments)))
+        Some(part.scope(RangeSet::of(keys), self.open_from(segments, partition.and_then(|of| of.held_from))))
     }
 
     /// The earliest row that a probe must read to find the boundary at `first_key`.
@@ -179,15 +183,15 @@ impl Round<'_> {
     }
 
     /// See [`Scope::open_from`].
-    fn open_from(&self, segments: &[Segment]) -> i64 {
-        let Some(watermark) = self.watermark else { return i64::MIN };
+    fn open_from(&self, segments: &[Segment], held_from: Option<i64>) -> i64 {
         match self.plan.window() {
-            WindowKind::Session { gap_ticks } => watermark.saturating_sub(gap_ticks),
+            WindowKind::Session { gap_ticks } => self.watermark.saturating_sub(gap_ticks),
             WindowKind::State => {
-                let mut starts = segments.iter().map(|segment| segment.time.first);
-                starts.rfind(|start| *start <= watermark).unwrap_or(i64::MIN)
+                let is_passed =
+                    |start: &i64| *start <= self.watermark && held_from.is_none_or(|held| *start < held);
+                segments.iter().map(|segment| segment.time.first).rfind(is_passed).unwrap_or(i64::MIN)
             }
-            _ => watermark.saturating_add(1),
+            _ => self.watermark.saturating_add(1),
         }
     }
 }

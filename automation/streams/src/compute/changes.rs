@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{DatabaseOptions, VgroupId};
+use model::DatabaseOptions;
 use query::source::TimeRange;
 use query::stream::Partitioning;
 use vnode::changes::{Change, ChangeRecord, Spacing};
@@ -12,13 +12,7 @@ use super::Computation;
 impl Computation {
     /// Notes a record of the source. Records come in the order of their receive times. `target` has the current options
     /// of the target's database.
-    pub(crate) fn note(
-        &mut self,
-        record: &ChangeRecord,
-        vgroup: VgroupId,
-        target: &DatabaseOptions,
-        now_ns: i64,
-    ) {
+    pub(crate) fn note(&mut self, record: &ChangeRecord, target: &DatabaseOptions, now_ns: i64) {
         let (uid, children) = (self.stream.target_uid, &self.worker.children);
         let edge = |minutes: u64| *target.accepted_ticks_within(minutes, record.received_ns).start();
         let usual = target.shortest_inherited_minutes(Some(uid), self.definition.target_schema.sole_policy());
@@ -27,7 +21,7 @@ impl Computation {
             let child = if has_own_keeps { children.get(table) } else { None };
             edge(child.and_then(|child| target.own_keep_minutes(Some(uid), &child.name)).unwrap_or(usual))
         };
-        self.worker.schedule.note_rows(&self.definition.plan, record, vgroup, &kept_from, now_ns);
+        self.worker.schedule.note_rows(&self.definition.plan, record, &kept_from, now_ns);
         let (mut has_read_tag, mut has_counter_tag) = (self.definition.plan.reads_tags(), false);
         for change in &record.changes {
             match change {
@@ -71,7 +65,6 @@ impl Computation {
                         "the source has lost power, recomputing the results"
                     );
                     metrics::counter!("tidemark_stream_recomputes_total").increment(1);
-                    self.note_lost_rows();
                     self.recompute_results();
                 }
                 Change::Table { .. } | Change::Created(_) | Change::Generated(_) | Change::PowerLoss => {}
@@ -122,7 +115,9 @@ impl Computation {
         self.causes.has_table_change = true;
         if is_dropped {
             self.finality.is_check_due = true;
-            self.worker.schedule.future.note_removed(Some(&**name), TimeRange::ALL);
+            self.worker.schedule.note_dropped(name);
+        } else {
+            self.worker.schedule.closing.regroup(name);
         }
         // If the source itself is gone, the reload fails and the results stay.
         self.is_source_dropped |= is_dropped && **name == self.stream.source_table;

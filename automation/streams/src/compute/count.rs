@@ -99,9 +99,9 @@ pub(super) fn jobs(
     mut starts: Vec<(i64, Part)>,
     last_inclusive: i64,
     search: &Search,
-    watermark: Option<i64>,
+    watermark: i64,
 ) -> Vec<Job> {
-    let open_from = watermark.map_or(i64::MIN, |watermark| watermark.saturating_add(1));
+    let open_from = watermark.saturating_add(1);
     let job = |source, parts: &[&(i64, Part)]| {
         let mut job = Job::new(source);
         for (start, part) in parts {

@@ -19,15 +19,15 @@ use super::fallback;
 use super::gather::Gathered;
 use super::history::History;
 use super::neighbours::Neighbours;
+use super::open::Open;
 use super::part::Part;
-use super::ranges::hull;
-use super::scope::{OpenWindows, Scope, Verdict, Window};
+use super::ranges::{hull, range};
+use super::scope::{Scope, Verdict, Window};
 use super::write::{delete, upsert};
 
 /// The source rows that a job reads.
 #[derive(Debug)]
 pub(super) enum Source {
-    Nothing,
     Range(TimeRange),
     /// Each table from its own time.
     From {
@@ -64,7 +64,7 @@ pub(super) struct Report {
     pub first_key: Option<i64>,
     /// The source table and the start of each result that includes rows of that table's history.
     pub early_keys: Vec<(Arc<str>, i64)>,
-    /// The source table and the end of each window that was left out because it is open.
+    /// The source table and the end of each window that was left out because it is open, and that no table waits in.
     pub open_windows: Vec<(Option<Arc<str>>, i64)>,
 }
 
@@ -103,15 +103,6 @@ impl Job {
             jobs.push(job);
         }
         Ok(jobs)
-    }
-
-    /// The job that deletes the results of `parts`.
-    pub fn without_results(parts: &[Part]) -> Self {
-        let mut job = Self::new(Source::Nothing);
-        for part in parts {
-            job.add(part, part.scope(part.dirty.clone(), i64::MAX));
-        }
-        job
     }
 
     pub fn is_empty(&self) -> bool {
@@ -159,7 +150,7 @@ impl Job {
         cx: &mut Context<'_>,
         children: &Children,
         history: &History,
-        open: OpenWindows,
+        open: &Open<'_>,
         mut budget: Budget,
         report: &mut Report,
     ) -> Result<()> {
@@ -221,13 +212,12 @@ impl Job {
         cx: &mut Context<'_>,
         children: &Children,
         history: &History,
-        open: OpenWindows,
+        open: &Open<'_>,
         budget: &mut Budget,
         report: &mut Report,
     ) -> Result<ChildRows> {
         let plan = cx.plan();
         let (query, last_inclusive) = match &self.source {
-            Source::Nothing => return Gathered::new(plan).finish(),
             Source::From { starts, last_inclusive } => {
                 (plan.query_from(starts, *last_inclusive), *last_inclusive)
             }
@@ -244,11 +234,12 @@ impl Job {
                 let Partition { table, scope, .. } =
                     self.partitions.get_mut(index).invariant("an index of a partition is valid")?;
                 let history_end = table.as_deref().map_or(i64::MIN, |table| history.end(table));
+                let held = open.held(plan, &batch, rows.start)?;
                 for (row, &key) in
                     rows.clone().zip(keys.get(rows).invariant("a partition lies within its batch")?)
                 {
                     if let Some(window) = window_of(plan, &batch, row)? {
-                        let verdict = scope.judge(window, open, last_inclusive == i64::MAX);
+                        let verdict = scope.judge(window, open.treatment, held, last_inclusive == i64::MAX);
                         if verdict == Verdict::Wait {
                             report.open_windows.push((table.clone(), window.end));
                         }
@@ -262,6 +253,9 @@ impl Job {
                             report.early_keys.extend(table.clone().map(|table| (table, key)));
                         }
                     } else if !scope.keys.contains(key) {
+                        continue;
+                    } else if held.is_some_and(|held| held.contains(key)) {
+                        scope.keys.remove(range(key, key));
                         continue;
                     }
                     budget.charge(key, row_bytes)?;

@@ -6,10 +6,10 @@
 //!
 //! `changes`, `keep` and `step` have the methods of [`Computation`].
 //!
-//! 1. `schedule` applies the trigger and the `watermark` to the `dirty` ranges, and groups those that are due as `piece`s.
+//! 1. `schedule` applies the trigger and `lateness` to the `dirty` ranges, and groups those that are due as `piece`s.
+//!    `closing` holds a window `open` until its tables have passed it, and `lookup` reads their newest rows.
 //!    `backfill` makes pieces of the stored history. `future` rows move no watermark, which `review` corrects from storage.
 //!    `neighbours` adds the windows of the `nearest` rows, if results depend on rows outside their window.
-//!    `reopened` finds the results of windows that a power failure has opened again.
 //! 2. `worker` divides large pieces, leaves out their final `spans`, and widens each `part` of a piece to whole windows with
 //!    `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
@@ -19,7 +19,7 @@
 //! 5. `fallback` covers the rows that were lost all the same, up to the ends of their `lost_windows`. `retention` and
 //!    `unrecorded` find those rows, and `expiry` remembers the answers.
 //!
-//! `ranges`, `dirty`, `piece`, `watermark`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
+//! `ranges`, `dirty`, `piece`, `closing`, `lateness`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
 //! `diff`, `horizons`, `expiry` and `clock_guard` do no I/O.
 
 mod advance;
@@ -28,6 +28,7 @@ mod boundaries;
 mod changes;
 mod children;
 mod clock_guard;
+mod closing;
 mod context;
 mod count;
 mod definition;
@@ -44,15 +45,17 @@ mod history;
 mod horizons;
 mod job;
 mod keep;
+mod lateness;
+mod lookup;
 mod lost_windows;
 mod nearest;
 mod neighbours;
+mod open;
 mod orphans;
 mod part;
 mod piece;
 mod raise;
 mod ranges;
-mod reopened;
 mod retention;
 mod review;
 mod schedule;
@@ -62,7 +65,6 @@ mod spans;
 mod step;
 mod unfinished;
 mod unrecorded;
-mod watermark;
 mod worker;
 mod write;
 
@@ -79,13 +81,12 @@ use expiry::Expiry;
 use finality::Finality;
 use futures::future::BoxFuture;
 use horizons::Horizons;
-use model::stream::{FinalWindows, Ignored, Stream, StreamProgress, Trigger};
+use model::stream::{FinalWindows, Ignored, Stream, StreamProgress};
 use model::{Error, Result, TableUid, Zone};
 use neighbours::Neighbours;
 use piece::Piece;
 use query::ast::CreateStream;
 use query::parser::parse_create_stream;
-use query::stream::WindowKind;
 use schedule::Schedule;
 use search::Search;
 use vnode::Fence;
@@ -111,8 +112,6 @@ pub(crate) struct Computation {
     queue: VecDeque<Piece>,
     /// Whether a target child may have lost its source table.
     has_orphans: bool,
-    /// Whether the target may have results of `reopened` windows. No checkpoint passes the power failure until they are gone.
-    has_reopened: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
     /// See [`StreamProgress::small_drop`].
@@ -192,7 +191,6 @@ impl Computation {
                 worker: Worker { schedule, children, search, neighbours },
                 queue: VecDeque::new(),
                 has_orphans: false,
-                has_reopened: false,
                 has_skipped: false,
                 small_drop: stream.progress.small_drop,
                 is_watermark_ahead: false,
@@ -236,6 +234,7 @@ impl Computation {
     pub(crate) fn note_caught_up(&mut self, now_ns: i64) {
         self.is_review_due = self.review_due_ns().is_some_and(|due_ns| due_ns <= now_ns);
         self.finality.note_caught_up();
+        self.worker.schedule.closing.advance_clock(&self.definition.plan, now_ns);
         // A later row could hide what is missing. A pending DELETE would look like it.
         if self.awaits_search && !self.causes.has_delete {
             (self.awaits_search, self.is_search_due) = (false, true);
@@ -244,13 +243,6 @@ impl Computation {
 
     fn review_due_ns(&self) -> Option<i64> {
         self.worker.schedule.future.review_due_ns(self.definition.plan.precision())
-    }
-
-    /// The source may no longer have the rows that have closed some windows.
-    fn note_lost_rows(&mut self) {
-        self.has_reopened |= self.worker.schedule.min_time().is_some()
-            && self.worker.schedule.trigger() == Trigger::WindowClose
-            && self.definition.plan.window() == WindowKind::Interval;
     }
 
     /// Schedules a pass over the times that the target may have results for.
@@ -264,8 +256,6 @@ impl Computation {
     pub(crate) fn recompute(&mut self) {
         self.needs_reload = true;
         self.finality.is_check_due = true;
-        // The mark of a power failure is among the skipped records, if the checkpoint had passed a lost one.
-        self.note_lost_rows();
         self.worker.schedule.include_history();
         self.start_pass(None);
     }
@@ -280,7 +270,7 @@ impl Computation {
         if self.backfill.is_some() || !self.is_settled() {
             Some(0)
         } else {
-            [self.worker.schedule.delayed_until_ns(), self.review_due_ns(), self.finality.due_ns()]
+            [self.worker.schedule.due_ns(), self.review_due_ns(), self.finality.due_ns()]
                 .into_iter()
                 .flatten()
                 .min()
@@ -291,14 +281,13 @@ impl Computation {
     pub(crate) fn is_settled(&self) -> bool {
         self.queue.is_empty()
             && !self.has_orphans
-            && !self.has_reopened
             && !self.is_watermark_ahead
             && !self.is_review_due
             && !self.is_search_due
             && !self.finality.is_check_due
             && !(self.finality.is_ready() && self.backfill.is_none())
             && !self.is_source_dropped
-            && !self.worker.schedule.has_due(&self.definition.plan)
+            && !self.worker.schedule.has_due()
     }
 
     /// Fills in everything but the offsets, the untreated records and the last error.

@@ -67,7 +67,7 @@ impl Neighbours {
         changes: &[DirtyRange],
     ) -> Result<Vec<Point>> {
         let (plan, changes) = (cx.plan(), by_table(cx, changes).await?);
-        let max_time = schedule.watermark().max_time();
+        let max_time = schedule.max_time();
         let after = Goal { side: Side::After, series: plan.series().len(), limit: i64::MAX, max_time };
         let mut points = self.find(cx, after, &changes).await?;
         if plan.interpolates() {

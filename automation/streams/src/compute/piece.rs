@@ -16,8 +16,6 @@ const RANGES_PER_SCATTERED_PIECE: usize = 256;
 pub(super) enum Windows {
     All,
     Closed,
-    /// None. Its INTERVAL windows are open again, so it deletes their results.
-    Reopened,
 }
 
 /// What is known about the number of rows in a piece.

@@ -62,10 +62,35 @@ impl RangeSet {
 
     /// Adds `new`, and joins it with the ranges that are at most `gap_ticks` away.
     pub fn add(&mut self, new: TimeRange, gap_ticks: i64) {
+        self.join(new, gap_ticks.max(1));
+        if self.0.len() > RANGES_MAX {
+            self.coarsen();
+        }
+    }
+
+    /// Adds `new` and no other time, however large the set gets.
+    pub fn insert(&mut self, new: TimeRange) {
+        self.join(new, 1);
+    }
+
+    pub fn overlaps(&self, wanted: TimeRange) -> bool {
+        let index = self.0.partition_point(|known| known.last_inclusive < wanted.first);
+        self.0.get(index).is_some_and(|known| known.first <= wanted.last_inclusive)
+    }
+
+    pub fn remove(&mut self, gone: TimeRange) {
+        let start = self.0.partition_point(|known| known.last_inclusive < gone.first);
+        let end = self.0.partition_point(|known| known.first <= gone.last_inclusive).max(start);
+        let all = hull(self.0.drain(start..end));
+        let later = gone.last_inclusive.checked_add(1).map_or(NONE, |first| range(first, i64::MAX));
+        let rests = [before(gone.first), later].map(|side| all.intersect(side));
+        self.0.splice(start..start, rests.into_iter().filter(|rest| !rest.is_empty()));
+    }
+
+    fn join(&mut self, new: TimeRange, gap: i64) {
         if new.is_empty() {
             return;
         }
-        let gap = gap_ticks.max(1);
         let start = self.0.partition_point(|known| known.last_inclusive.saturating_add(gap) < new.first);
         let end = self.0.partition_point(|known| known.first <= new.last_inclusive.saturating_add(gap));
         if let Some([only]) = self.0.get_mut(start..end) {
@@ -74,9 +99,6 @@ impl RangeSet {
         }
         let joined = hull(self.0.drain(start..end).chain([new]));
         self.0.insert(start, joined);
-        if self.0.len() > RANGES_MAX {
-            self.coarsen();
-        }
     }
 
     fn coarsen(&mut self) {
@@ -130,6 +152,17 @@ mod tests {
         set.take_until(60, |part| taken.push(part));
         assert_eq!(taken, [range(0, 10), range(50, 60)]);
         assert_eq!(set.ranges(), [range(61, i64::MAX)]);
+    }
+
+    #[test]
+    fn a_removed_range_divides_those_around_it() {
+        let mut set = RangeSet::of(range(0, 10));
+        set.insert(range(20, 30));
+        set.remove(range(5, 5));
+        set.remove(range(9, 25));
+        set.remove(range(40, i64::MAX));
+        assert_eq!(set.ranges(), [range(0, 4), range(6, 8), range(26, 30)]);
+        assert!(set.overlaps(range(8, 20)) && !set.overlaps(range(9, 25)));
     }
 
     #[test]

@@ -14,8 +14,7 @@ use super::schedule::Schedule;
 pub(super) async fn future_rows(cx: &Context<'_>, schedule: &mut Schedule) -> Result<()> {
     let Some(first) = schedule.future.saved.waiting_from else { return Ok(()) };
     let (plan, now_ns) = (cx.plan(), cx.statement.now_ns);
-    let reached =
-        plan.precision().ticks_from_ns(now_ns).max(schedule.watermark().max_time().unwrap_or(i64::MIN));
+    let reached = plan.precision().ticks_from_ns(now_ns).max(schedule.max_time().unwrap_or(i64::MIN));
     let time_limit = Schedule::time_limit(plan, now_ns).max(reached);
     let after = |time: i64, last| time.checked_add(1).map_or(hull([]), |next| range(next.max(first), last));
     let past = stored(cx, range(first, reached)).await?;

@@ -1,52 +1,51 @@
 //! Decides which changes count, and when their windows are recomputed.
 //!
-//! A change waits in one or two sets, depending on the trigger. For INTERVAL the sets hold window starts, and otherwise
-//! source times. SESSION, STATE, EVENT and COUNT windows are unknown until a query finds them, so a change is due once
-//! the watermark has passed it, and the run leaves out the windows that are still open. Each of those has a later row
-//! that still waits, except a session, for which the run calls [`Schedule::wake_at`].
+//! For INTERVAL its sets hold window starts, and otherwise source times. SESSION, STATE, EVENT and COUNT windows are unknown
+//! until a query finds them. So a row is due once its table has passed it, and the run leaves out the windows that are still
+//! open. Each of those has a later row that still waits.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use model::VgroupId;
 use model::stream::{Ignored, StreamProgress, Trigger};
 use query::ast::CreateStream;
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, WindowKind};
 use vnode::changes::{Change, ChangeRecord};
 
+use super::closing::Closing;
 use super::dirty::DirtySet;
 use super::future::{self, FutureTracker};
 use super::history::History;
+use super::lateness::Lateness;
 use super::piece::{Piece, Windows};
 use super::ranges::{hull, range};
-use super::watermark::Watermark;
 
 /// Changes that are this close are recomputed together, unless the window sets the distance.
 const NEARBY_SECONDS: i64 = 10;
-/// Beyond this number of tables, [`Schedule::newest_rows`] starts again.
-const TRACKED_TABLES_MAX: usize = 1_000_000;
+/// A clock that is set back by less makes rows late for so short a time that nothing is done about it.
+const SET_BACK_MIN_NS: i64 = 60_000_000_000;
 
 #[derive(Debug)]
 pub(super) struct Schedule {
     trigger: Trigger,
-    ignores_late_rows: bool,
+    /// `None` if no row is too late.
+    lateness: Option<Lateness>,
+    delay_ticks: i64,
     gap_ticks: i64,
-    watermark: Watermark,
+    /// The newest timestamp of any table, without future rows.
+    max_time: Option<i64>,
+    /// The last reading of the clock.
+    now_ns: i64,
     /// No window before this time is in the target. It keeps a DELETE from adding history that was not asked for.
     min_time: Option<i64>,
     pub history: History,
     pub ignored: Ignored,
     pub future: FutureTracker,
-    /// For STATE, EVENT and COUNT, each table's newest timestamp, up to its receive time. Later rows belong to an open
-    /// window.
-    newest_rows: HashMap<Arc<str>, i64>,
     /// The source times of changes whose neighbours have not been looked up. Due now.
     pub unlinked: DirtySet,
     /// Due now.
     ready: DirtySet,
-    /// Due when the watermark passes.
-    closing: DirtySet,
+    pub closing: Closing,
     /// Due at `delayed_until_ns`.
     delayed: DirtySet,
     delayed_until_ns: Option<i64>,
@@ -59,25 +58,25 @@ impl Schedule {
         let mut schedule = Self {
             trigger: if plan.window() == WindowKind::Rows { Trigger::AtOnce } else { create.trigger },
             // The next step of a counter begins at a late reading, so the step that ends there must count too.
-            ignores_late_rows: create.ignore_expired && !plan.has_counters(),
+            lateness: (create.ignore_expired && !plan.has_counters() && plan.window() != WindowKind::Rows)
+                .then(Lateness::default),
+            delay_ticks,
             gap_ticks: gap_ticks(plan),
-            watermark: Watermark::new(plan.precision(), delay_ticks, progress.max_time),
+            max_time: progress.max_time,
+            now_ns,
             min_time: progress.min_time,
             history: History::new(plan, progress),
             ignored: progress.ignored,
             future: FutureTracker::new(progress, plan.precision().ticks_from_ns(now_ns)),
-            newest_rows: HashMap::new(),
             unlinked: DirtySet::default(),
             ready: DirtySet::default(),
-            closing: DirtySet::default(),
+            closing: Closing::new(plan, create.watermark_ns, gap_ticks(plan)),
             delayed: DirtySet::default(),
             delayed_until_ns: None,
         };
         if let Some(closed_until) = progress.closed_until {
             let first = if closed_until == i64::MIN { closed_until } else { closed_until.saturating_add(1) };
-            let waiting = range(first, schedule.last_waiting(plan));
-            schedule.add(plan, None, waiting, now_ns);
-            schedule.delayed_until_ns = schedule.delayed_until_ns.map(|_| now_ns);
+            schedule.add_unnoted(plan, range(first, schedule.last_waiting(plan)), now_ns);
         }
         schedule
     }
@@ -85,7 +84,7 @@ impl Schedule {
     pub fn save(&self, progress: &mut StreamProgress) {
         let waiting = self.closing.earliest().into_iter().chain(self.delayed.earliest());
         progress.closed_until = waiting.min().map(|earliest| earliest.saturating_sub(1));
-        progress.max_time = self.watermark.max_time();
+        progress.max_time = self.max_time;
         progress.min_time = self.min_time;
         progress.ignored = self.ignored;
         progress.future.clone_from(&self.future.saved);
@@ -105,12 +104,14 @@ impl Schedule {
         if plan.window() == WindowKind::Rows {
             return false;
         }
-        let was_set_back = self.watermark.follow_clock(now_ns);
+        let was_set_back =
+            std::mem::replace(&mut self.now_ns, now_ns) > now_ns.saturating_add(SET_BACK_MIN_NS);
         if was_set_back {
-            self.newest_rows.clear();
+            self.lateness.iter_mut().for_each(|lateness| *lateness = Lateness::default());
+            self.closing.set_clock_back(now_ns);
         }
         let is_ahead = (was_set_back && self.ignored.expired_rows > 0)
-            || future::is_stuck(plan.precision(), self.watermark.max_time(), now_ns);
+            || future::is_stuck(plan.precision(), self.max_time, now_ns);
         // If the first row was the wrong one, only the stream's creation tells what is history.
         if is_ahead && self.min_time > Some(plan.precision().ticks_from_ns(now_ns)) {
             self.extend_to(plan.first_open(plan.precision().ticks_from_ns(created_ns)));
@@ -120,7 +121,9 @@ impl Schedule {
 
     /// Opens the windows after `time` again. The caller recomputes the results.
     pub fn lower_watermark(&mut self, time: i64) {
-        self.watermark.lower_to(time);
+        self.max_time = self.max_time.min(Some(time));
+        self.lateness.iter_mut().for_each(|lateness| *lateness = Lateness::default());
+        self.closing.forget_tables();
         self.history = History::default();
     }
 
@@ -130,13 +133,14 @@ impl Schedule {
         if std::mem::take(&mut self.future.has_unscheduled) && self.trigger != Trigger::AtOnce {
             let processed = range(self.min_time.unwrap_or(i64::MIN), i64::MAX);
             for time in ahead.into_iter().chain([reached]).filter(|time| !time.is_empty()) {
-                self.add(plan, None, plan.starts(time).intersect(processed), now_ns);
-                // MAX_DELAY began before the checkpoint.
-                self.delayed_until_ns = self.delayed_until_ns.map(|_| now_ns);
+                self.add_unnoted(plan, plan.starts(time).intersect(processed), now_ns);
             }
         }
         if !reached.is_empty() {
-            self.watermark.close_until(reached.last_inclusive);
+            self.max_time = self.max_time.max(Some(reached.last_inclusive));
+            if self.trigger != Trigger::AtOnce {
+                self.closing.look_up_all(reached);
+            }
         }
         let ahead = hull(ahead);
         self.future.saved.waiting_from = (!ahead.is_empty()).then_some(ahead.first);
@@ -146,8 +150,8 @@ impl Schedule {
         self.trigger
     }
 
-    pub fn watermark(&self) -> &Watermark {
-        &self.watermark
+    pub fn max_time(&self) -> Option<i64> {
+        self.max_time
     }
 
     pub fn min_time(&self) -> Option<i64> {
@@ -165,13 +169,12 @@ impl Schedule {
         self.history = History::default();
     }
 
-    /// Notes the written rows of a record, and then advances the watermark. `kept_from` gives the first result of a
+    /// Notes the written rows of a record. `kept_from` gives the first result of a
     /// table that the target's KEEP allows.
     pub fn note_rows(
         &mut self,
         plan: &StreamPlan,
         record: &ChangeRecord,
-        vgroup: VgroupId,
         kept_from: &dyn Fn(&str) -> i64,
         now_ns: i64,
     ) {
@@ -179,10 +182,9 @@ impl Schedule {
         let received_ns = record.received_ns.min(now_ns);
         let (received, time_limit) =
             (plan.precision().ticks_from_ns(received_ns), Self::time_limit(plan, received_ns));
-        let watermark = self.watermark.before_record(vgroup, received_ns);
-        let first_live =
-            watermark.filter(|_| self.ignores_late_rows).map_or(i64::MIN, |at| first_live(plan, at));
-        let (mut newest, mut generated_left) = (None, 0);
+        self.closing.advance_clock(plan, received_ns);
+        self.lateness.iter_mut().for_each(Lateness::begin_record);
+        let mut generated_left = 0;
         // The tables of one write often have the same timestamps.
         let mut previous: Option<(TimeRange, TimeRange)> = None;
         for change in &record.changes {
@@ -190,19 +192,17 @@ impl Schedule {
                 generated_left = *count;
             }
             let Change::Rows { table, time, spacing } = change else { continue };
-            // Rows that got their time from the server are never late.
-            let first_live = if generated_left > 0 {
-                generated_left -= 1;
-                i64::MIN
-            } else {
-                first_live
-            };
             let last = self.future.note_rows(table, *time, spacing, time_limit);
-            newest = newest.max(last);
+            self.max_time = self.max_time.max(last);
             let known = previous.filter(|(known, _)| known == time);
             let (_, keys) = *previous.insert(known.unwrap_or_else(|| (*time, plan.starts(*time))));
+            let newest =
+                self.lateness.as_mut().map(|of| of.note(table, last.unwrap_or(i64::MIN).min(received)));
+            // Rows that got their time from the server are never late.
+            let newest = newest.filter(|newest| *newest > i64::MIN && generated_left == 0);
+            generated_left = generated_left.saturating_sub(1);
             let first =
-                first_live.min(self.first_appended(plan, table, last.unwrap_or(i64::MIN).min(received)));
+                newest.map_or(i64::MIN, |newest| first_live(plan, newest.saturating_sub(self.delay_ticks)));
             let first_row = plan.first_row_from(first);
             let late = spacing.rows_before(*time, first_row);
             self.ignored.expired_rows += late;
@@ -212,33 +212,24 @@ impl Schedule {
                 self.ignored.past_keep_rows += past_keep.saturating_sub(late);
             }
             let live = keys.intersect(range(first, i64::MAX));
+            let is_appended =
+                self.trigger != Trigger::AtOnce && self.closing.note_rows(plan, table, *time, last, live);
             if !live.is_empty() {
                 self.extend_to(live.first);
                 self.history.note(table, live.first);
-                self.add(plan, Some(table), live, received_ns);
-                self.note_unlinked(plan, Some(table), time.intersect(range(first_row, i64::MAX)));
+                self.add_open(plan, Some(table), live, received_ns);
+                // Only a future row can follow, and its window still waits.
+                if !(is_appended && self.trigger == Trigger::WindowClose) || plan.interpolates() {
+                    self.note_unlinked(plan, Some(table), time.intersect(range(first_row, i64::MAX)));
+                }
             }
-        }
-        if let Some(time) = newest {
-            self.watermark.after_record(vgroup, received_ns, time);
         }
     }
 
-    /// The time from which rows of `table` cannot be late, whatever the watermark. Notes its row at `time`.
-    fn first_appended(&mut self, plan: &StreamPlan, table: &Arc<str>, time: i64) -> i64 {
-        let closes_by_row =
-            matches!(plan.window(), WindowKind::State | WindowKind::Event | WindowKind::Count { .. });
-        if !closes_by_row || !self.ignores_late_rows {
-            return i64::MAX;
-        }
-        if let Some(newest) = self.newest_rows.get_mut(table) {
-            return std::mem::replace(newest, time.max(*newest)).saturating_add(1);
-        }
-        if self.newest_rows.len() >= TRACKED_TABLES_MAX {
-            self.newest_rows.clear();
-        }
-        self.newest_rows.insert(Arc::clone(table), time);
-        i64::MIN
+    pub fn note_dropped(&mut self, table: &Arc<str>) {
+        self.future.note_removed(Some(table), TimeRange::ALL);
+        self.closing.remove(table);
+        self.lateness.iter_mut().for_each(|lateness| lateness.forget(table));
     }
 
     /// Notes that stored rows were deleted, or now belong to another partition. Such a change is never late.
@@ -257,13 +248,9 @@ impl Schedule {
             && self.trigger != Trigger::WindowClose
         {
             let keys = plan.starts(time.intersect(future)).intersect(range(min_time, i64::MAX));
-            self.ready.add(
-                table.filter(|_| plan.partitioning() == Partitioning::PerTable),
-                keys,
-                self.gap_ticks,
-            );
+            self.ready.add(partition_of(plan, table), keys, self.gap_ticks);
         }
-        if self.watermark.max_time().is_none() {
+        if self.max_time.is_none() {
             return;
         }
         let mut keys = plan.starts(time);
@@ -278,12 +265,7 @@ impl Schedule {
     /// Notes a change of the rows in `time`, if it can affect the windows of other rows.
     fn note_unlinked(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, time: TimeRange) {
         // All later COUNT windows are recomputed anyway.
-        if !plan.reads_previous_row() || matches!(plan.window(), WindowKind::Count { .. }) {
-            return;
-        }
-        // The next reading is then in an open window, which already waits for the watermark.
-        let is_next_open = self.trigger == Trigger::WindowClose && time.last_inclusive > self.last_due(plan);
-        if plan.interpolates() || !is_next_open {
+        if plan.reads_previous_row() && !matches!(plan.window(), WindowKind::Count { .. }) {
             self.unlinked.add(table, time, self.gap_ticks);
         }
     }
@@ -294,67 +276,83 @@ impl Schedule {
         self.add(plan, Some(table), plan.starts(time).intersect(processed), now_ns);
     }
 
-    /// Notes the newest stored row. The backfill leaves open windows to this schedule.
-    pub fn note_stored(&mut self, plan: &StreamPlan, max_time: i64) {
-        self.watermark.raise(max_time);
-        if self.trigger == Trigger::WindowClose {
-            // After a power failure, all stored rows can be older than the stream.
-            let first = self.last_due(plan).saturating_add(1).max(self.min_time.unwrap_or(i64::MIN));
-            self.closing.add(None, range(first, self.last_waiting(plan)), 0);
+    /// Notes the newest stored row of all tables. A pass over `keys` leaves the open windows to this schedule.
+    pub fn note_stored(&mut self, plan: &StreamPlan, max_time: i64, keys: TimeRange) {
+        self.max_time = self.max_time.max(Some(max_time));
+        if self.trigger != Trigger::AtOnce {
+            self.closing.look_up_all(range(plan.first_row_from(keys.first), max_time));
         }
     }
 
-    /// Makes the windows due that still wait for the watermark before `time`. Returns whether there are any.
-    pub fn close_before(&mut self, time: i64) -> bool {
-        let waiting = self.closing.take_until(time.saturating_sub(1));
-        waiting.iter().for_each(|(table, keys)| self.ready.add(table.as_ref(), *keys, self.gap_ticks));
+    /// See [`Closing::note_stored`].
+    pub fn note_stored_row(
+        &mut self,
+        plan: &StreamPlan,
+        table: &Arc<str>,
+        time: i64,
+        keys: TimeRange,
+        now_ns: i64,
+    ) {
+        self.max_time = self.max_time.max(Some(time));
+        self.closing.note_stored(plan, table, time, keys, now_ns);
+    }
+
+    /// Makes the windows before `time` due that still wait for a table. Returns whether there are any.
+    pub fn close_before(&mut self, plan: &StreamPlan, time: i64) -> bool {
+        let waiting = self.closing.take_before(plan, time);
+        for (table, keys) in &waiting {
+            self.ready.add(partition_of(plan, table.as_ref()), *keys, self.gap_ticks);
+        }
         !waiting.is_empty()
     }
 
-    /// Looks at `time` again when the watermark has passed it.
-    pub fn wake_at(&mut self, table: Option<&Arc<str>>, time: i64) {
-        self.closing.add(table, range(time, time), 0);
+    /// Schedules windows whose rows were noted before the checkpoint, or never.
+    fn add_unnoted(&mut self, plan: &StreamPlan, keys: TimeRange, now_ns: i64) {
+        if let Some(rows) = plan.cover_starts(keys).map(|cover| cover.source) {
+            self.closing.look_up_all(range(
+                rows.first.saturating_sub(plan.window().gap_ticks()),
+                rows.last_inclusive,
+            ));
+        }
+        self.add(plan, None, keys, now_ns);
+        // MAX_DELAY began before the checkpoint.
+        self.delayed_until_ns = self.delayed_until_ns.map(|_| now_ns);
     }
 
+    /// Schedules windows that have no new row.
     fn add(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, keys: TimeRange, now_ns: i64) {
-        if keys.is_empty() {
-            return;
+        if self.trigger != Trigger::AtOnce {
+            self.closing.add_passed(partition_of(plan, table), keys);
         }
-        let table = table.filter(|_| plan.partitioning() == Partitioning::PerTable);
-        let gap_ticks = self.gap_ticks;
+        self.add_open(plan, table, keys, now_ns);
+    }
+
+    /// Schedules what the trigger writes before the windows close.
+    fn add_open(&mut self, plan: &StreamPlan, table: Option<&Arc<str>>, keys: TimeRange, now_ns: i64) {
+        let table = partition_of(plan, table);
         match self.trigger {
-            Trigger::AtOnce => self.ready.add(table, keys, gap_ticks),
-            Trigger::WindowClose => self.closing.add(table, keys, gap_ticks),
-            Trigger::MaxDelay { ns } => {
-                self.closing.add(table, keys, gap_ticks);
-                self.delayed.add(table, keys, gap_ticks);
+            Trigger::AtOnce => self.ready.add(table, keys, self.gap_ticks),
+            Trigger::MaxDelay { ns } if !keys.is_empty() => {
+                self.delayed.add(table, keys, self.gap_ticks);
                 self.delayed_until_ns.get_or_insert(now_ns.saturating_add(ns));
             }
+            Trigger::WindowClose | Trigger::MaxDelay { .. } => {}
         }
-    }
-
-    /// The last time of `closing` that is due. For INTERVAL, windows that start later are open.
-    pub fn last_due(&self, plan: &StreamPlan) -> i64 {
-        self.watermark.get().map_or(i64::MIN, |watermark| match plan.window() {
-            WindowKind::Interval | WindowKind::Session { .. } => plan.first_open(watermark).saturating_sub(1),
-            _ => watermark,
-        })
     }
 
     /// No change that has been noted reaches beyond this time, except those of future rows.
     fn last_waiting(&self, plan: &StreamPlan) -> i64 {
-        self.watermark.max_time().unwrap_or(i64::MIN).saturating_add(plan.window().gap_ticks())
+        self.max_time.unwrap_or(i64::MIN).saturating_add(plan.window().gap_ticks())
     }
 
-    /// Whether [`Self::take_due`] has work, whatever the time.
-    pub fn has_due(&self, plan: &StreamPlan) -> bool {
-        self.unlinked.earliest().is_some()
-            || self.ready.earliest().is_some()
-            || self.closing.earliest().is_some_and(|at| at <= self.last_due(plan))
+    /// Whether there is work, whatever the time.
+    pub fn has_due(&self) -> bool {
+        self.unlinked.earliest().is_some() || self.ready.earliest().is_some() || self.closing.has_due()
     }
 
-    pub fn delayed_until_ns(&self) -> Option<i64> {
-        self.delayed_until_ns
+    /// When the clock may make work due.
+    pub fn due_ns(&self) -> Option<i64> {
+        self.delayed_until_ns.into_iter().chain(self.closing.due_ns()).min()
     }
 
     /// Removes the changes that are due at `now_ns`.
@@ -363,7 +361,7 @@ impl Schedule {
         if self.delayed_until_ns.take_if(|until_ns| *until_ns <= now_ns).is_some() {
             all.extend(self.delayed.take_until(i64::MAX));
         }
-        let closed = self.closing.take_until(self.last_due(plan));
+        let closed = self.closing.take_passed(plan);
         let slack_ticks = slack_ticks(plan);
         let mut pieces = Piece::group(closed, slack_ticks, Windows::Closed);
         pieces.extend(Piece::group(all, slack_ticks, Windows::All));
@@ -376,6 +374,11 @@ impl Schedule {
         }
         pieces
     }
+}
+
+/// `None` unless partitions are tables.
+fn partition_of<'a>(plan: &StreamPlan, table: Option<&'a Arc<str>>) -> Option<&'a Arc<str>> {
+    table.filter(|_| plan.partitioning() == Partitioning::PerTable)
 }
 
 /// Changes of a table that are at most this far apart count as one range.
@@ -395,7 +398,6 @@ pub(super) fn slack_ticks(plan: &StreamPlan) -> i64 {
 /// Earlier rows, or INTERVAL windows, are late.
 fn first_live(plan: &StreamPlan, watermark: i64) -> i64 {
     match plan.window() {
-        WindowKind::Rows => i64::MIN,
         WindowKind::Session { gap_ticks } => watermark.saturating_sub(gap_ticks),
         _ => plan.first_open(watermark),
     }

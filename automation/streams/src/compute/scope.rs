@@ -14,7 +14,7 @@ pub(super) struct Scope {
     pub live: TimeRange,
     /// From the first to the last change.
     pub dirty: TimeRange,
-    /// A window that ends at this time or later is open.
+    /// A window that ends at this time or later is open, even if no table waits in it.
     pub open_from: i64,
 }
 
@@ -31,9 +31,9 @@ pub(super) struct Window {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OpenWindows {
     Write,
-    /// WINDOW_CLOSE: they are not in the target.
+    /// They are not in the target, because no time closes them.
     Omit,
-    /// MAX_DELAY: the target keeps their earlier results until the delay ends.
+    /// The target keeps their earlier results.
     Keep,
 }
 
@@ -41,7 +41,7 @@ pub(super) enum OpenWindows {
 pub(super) enum Verdict {
     Write,
     Skip,
-    /// Not written, because it is open.
+    /// Not written, because it is open, although no table waits in it.
     Wait,
     /// Not written, because it has rows of a final window.
     Final,
@@ -49,8 +49,14 @@ pub(super) enum Verdict {
 
 impl Scope {
     /// Judges the next window of the partition, and narrows the scope around those that must stay as they are.
-    /// `has_end` tells whether the query read the source to its end.
-    pub fn judge(&mut self, window: Window, open: OpenWindows, has_end: bool) -> Verdict {
+    /// Tables wait in the times `held`. `has_end` tells whether the query read the source to its end.
+    pub fn judge(
+        &mut self,
+        window: Window,
+        open: OpenWindows,
+        held: Option<&RangeSet>,
+        has_end: bool,
+    ) -> Verdict {
         if window.start < self.live.first {
             self.keys.clip(range(window.end.saturating_add(1), i64::MAX));
             return if window.end < self.dirty.first { Verdict::Skip } else { Verdict::Final };
@@ -70,13 +76,16 @@ impl Scope {
         if is_short && !has_end {
             return Verdict::Skip;
         }
-        if open == OpenWindows::Write || (!is_short && window.end < self.open_from) {
+        let time = range(window.start, window.end);
+        let (is_held, is_last) =
+            (held.is_some_and(|held| held.overlaps(time)), is_short || window.end >= self.open_from);
+        if open == OpenWindows::Write || !(is_held || is_last) {
             return Verdict::Write;
         }
         if open == OpenWindows::Keep {
-            self.keys.clip(range(i64::MIN, window.start.saturating_sub(1)));
+            self.keys.remove(if is_last { range(window.start, i64::MAX) } else { time });
         }
-        Verdict::Wait
+        if is_held { Verdict::Skip } else { Verdict::Wait }
     }
 }
 
@@ -93,7 +102,7 @@ mod tests {
             open_from: 100,
         };
         let verdicts = [(0, 9, true), (10, 19, true), (20, 22, false)].map(|(start, end, is_full)| {
-            scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, true)
+            scope.judge(Window { start, end, is_full: Some(is_full) }, OpenWindows::Keep, None, true)
         });
         assert_eq!(verdicts, [Verdict::Skip, Verdict::Write, Verdict::Wait]);
         assert_eq!(scope.keys.ranges(), [range(1, 19)]);

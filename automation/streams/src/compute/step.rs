@@ -16,7 +16,7 @@ use super::clock_guard::Verdict;
 use super::context::{Causes, Context};
 use super::definition::{Definition, find_target};
 use super::job::Report;
-use super::{Computation, Step, orphans, reopened, retention, review, unrecorded};
+use super::{Computation, Step, lookup, orphans, retention, review, unrecorded};
 use crate::source_keep::SourceKeep;
 
 /// The backfill gets a step after this many others, so that it ends under a constant load.
@@ -112,7 +112,7 @@ impl Computation {
         if self.is_settled() {
             self.causes.has_delete = false;
             if self.backfill.is_none() {
-                self.settled_until = self.worker.schedule.watermark().max_time().unwrap_or(i64::MAX);
+                self.settled_until = self.worker.schedule.max_time().unwrap_or(i64::MAX);
                 self.causes = Causes::default();
             }
         }
@@ -159,10 +159,8 @@ impl Computation {
             self.has_orphans = false;
             return Ok(Report::default());
         }
-        if self.has_reopened {
-            self.queue.extend(Box::pin(reopened::find(cx, &self.worker.schedule)).await?);
-            self.has_reopened = false;
-            return Ok(Report::default());
+        if !self.worker.schedule.closing.lookup.is_empty() {
+            Box::pin(lookup::run(cx, &mut self.worker.schedule)).await?;
         }
         if self.queue.is_empty() {
             if self.worker.schedule.unlinked.earliest().is_some() {

@@ -3,17 +3,18 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::stream::Trigger;
 use model::{Code, Result};
 use query::stream::{Partitioning, StreamPlan, WindowKind};
 
 use super::children::Children;
+use super::closing::last_passed;
 use super::context::{Budget, Context, NAMES_MAX};
 use super::extent::{source_extent, target_extent};
 use super::job::{Job, Report};
 use super::neighbours::Neighbours;
+use super::open::Open;
 use super::part::Part;
-use super::piece::{Piece, Size, Windows};
+use super::piece::{Piece, Size};
 use super::ranges::{hull, range};
 use super::schedule::Schedule;
 use super::scope::OpenWindows;
@@ -109,11 +110,8 @@ impl Worker {
 
     /// Returns the key up to which the run has recomputed all its partitions.
     async fn run(&mut self, cx: &mut Context<'_>, piece: &Piece, report: &mut Report) -> Result<i64> {
-        let open = match (piece.windows, self.schedule.trigger()) {
-            (Windows::All, _) => OpenWindows::Write,
-            (Windows::Closed, Trigger::MaxDelay { .. }) => OpenWindows::Keep,
-            (Windows::Closed | Windows::Reopened, _) => OpenWindows::Omit,
-        };
+        let mut open = Open::new(cx.plan(), &self.schedule, piece.windows);
+        let treatment = open.treatment;
         // The results of such a table are not computed, so each of its changes counts as one.
         let changes = piece.tables.iter().flatten();
         cx.skipped_results += changes.filter(|(table, _)| self.children.is_unstorable(table)).count();
@@ -129,47 +127,21 @@ impl Worker {
         {
             // No later row can join the last window before a final range or a cut.
             let is_bounded = cx.plan().window().is_variable() && bounds.time.last_inclusive < i64::MAX;
-            let open = if is_bounded { OpenWindows::Write } else { open };
+            open.treatment = if is_bounded { OpenWindows::Write } else { treatment };
             let end = piece.range.last_inclusive;
             let last_row = if end >= bounds.time.last_inclusive { i64::MAX } else { end };
             cx.read_within(bounds);
-            for job in self.jobs(cx, piece, parts, last_row).await? {
+            let jobs = if cx.plan().window().is_variable() {
+                variable_jobs(cx, &self.children, &mut self.search, piece, parts, &open, last_row).await?
+            } else {
+                fixed_jobs(cx, &mut self.neighbours, parts, &open).await?
+            };
+            for job in jobs {
                 last_key = Some(job.last_common_key().min(last_key.unwrap_or(i64::MAX)));
-                job.run(cx, &self.children, &self.schedule.history, open, Budget::of(piece), report).await?;
+                job.run(cx, &self.children, &self.schedule.history, &open, Budget::of(piece), report).await?;
             }
         }
         Ok(last_key.unwrap_or(i64::MIN))
-    }
-
-    /// COUNT windows are read up to `last_row`.
-    async fn jobs(
-        &mut self,
-        cx: &mut Context<'_>,
-        piece: &Piece,
-        mut parts: Vec<Part>,
-        last_row: i64,
-    ) -> Result<Vec<Job>> {
-        let (plan, watermark) = (cx.plan(), self.schedule.watermark());
-        if !plan.window().is_variable() {
-            let last_due = self.schedule.last_due(plan);
-            let keys = match piece.windows {
-                Windows::All => range(i64::MIN, i64::MAX),
-                Windows::Closed => range(i64::MIN, last_due),
-                // A pass may have closed and written some of them meanwhile.
-                Windows::Reopened => range(last_due.saturating_add(1), i64::MAX),
-            };
-            parts.iter_mut().for_each(|part| part.dirty.clip(keys));
-            if piece.windows == Windows::Reopened {
-                return Ok(vec![Job::without_results(&parts)]);
-            }
-            return Job::fixed(cx, &mut self.neighbours, parts, watermark.max_time()).await;
-        }
-        let WindowKind::Count { size, slide } = plan.window() else {
-            return boundaries::jobs(cx, &self.children, piece, parts, &mut self.search, watermark).await;
-        };
-        let overlap = usize::try_from(size.div_ceil(slide.max(1))).unwrap_or(usize::MAX);
-        let starts = count::starts(cx, &self.children, piece, parts, &mut self.search, overlap).await?;
-        Ok(count::jobs(starts, last_row, &self.search, watermark.get()))
     }
 
     fn note_report(&mut self, plan: &StreamPlan, report: &Report) {
@@ -179,12 +151,43 @@ impl Worker {
         for (table, key) in &report.early_keys {
             self.schedule.history.note(table, *key);
         }
-        if let WindowKind::Session { gap_ticks } = plan.window() {
+        if matches!(plan.window(), WindowKind::Session { .. }) {
             for (table, end) in &report.open_windows {
-                self.schedule.wake_at(table.as_ref(), end.saturating_add(gap_ticks));
+                self.schedule.closing.wake_at(plan, table.as_ref(), *end);
             }
         }
     }
+}
+
+async fn fixed_jobs(
+    cx: &Context<'_>,
+    neighbours: &mut Neighbours,
+    mut parts: Vec<Part>,
+    open: &Open<'_>,
+) -> Result<Vec<Job>> {
+    if open.treatment != OpenWindows::Write {
+        let keys = range(i64::MIN, last_passed(cx.plan(), open.watermark_max));
+        parts.iter_mut().for_each(|part| part.dirty.clip(keys));
+    }
+    Job::fixed(cx, neighbours, parts, open.max_time).await
+}
+
+/// COUNT windows are read up to `last_row`.
+async fn variable_jobs(
+    cx: &mut Context<'_>,
+    children: &Children,
+    search: &mut Search,
+    piece: &Piece,
+    parts: Vec<Part>,
+    open: &Open<'_>,
+    last_row: i64,
+) -> Result<Vec<Job>> {
+    let WindowKind::Count { size, slide } = cx.plan().window() else {
+        return boundaries::jobs(cx, children, piece, parts, search, open).await;
+    };
+    let overlap = usize::try_from(size.div_ceil(slide.max(1))).unwrap_or(usize::MAX);
+    let starts = count::starts(cx, children, piece, parts, search, overlap).await?;
+    Ok(count::jobs(starts, last_row, search, open.watermark_max))
 }
 
 /// Removes the first piece, and the following parts that a long window has already covered up to `last_key`. The last

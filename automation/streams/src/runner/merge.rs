@@ -1,7 +1,7 @@
 //! Merges the records of a source's vgroups by receive time. Does no I/O.
 //!
-//! The order decides which rows count as late. If a client writes to one vgroup and then to another, the stream must
-//! not see the second write first. So a record is held back until every other vgroup has shown a later one, or has been
+//! Receive times decide which tables are silent, so the stream must not see a later write of one vgroup before an earlier
+//! one of another. So a record is held back until every other vgroup has shown a later one, or has been
 //! read to its end in a later round.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -57,7 +57,7 @@ impl Merge {
     }
 
     /// The next record in order of receive time, unless another read is needed to tell.
-    pub(super) fn pop(&mut self) -> Option<(VgroupId, ChangeRecord)> {
+    pub(super) fn pop(&mut self) -> Option<ChangeRecord> {
         let heads = self.heads().map(|(vgroup, (round, record))| (record.received_ns, vgroup, *round));
         let (received_ns, vgroup, round) = heads.min()?;
         // Whether none of a vgroup's unread records can precede that one.
@@ -72,7 +72,7 @@ impl Merge {
         let buffer = self.buffers.get_mut(&vgroup)?;
         let (_, record) = buffer.records.pop_front()?;
         buffer.changes -= record.weight();
-        Some((vgroup, record))
+        Some(record)
     }
 
     /// Whether records have been lost since the last call.
@@ -131,7 +131,7 @@ mod tests {
         merge.begin_round();
         merge.add(A, a);
         merge.add(B, b);
-        std::iter::from_fn(|| merge.pop()).map(|(_, record)| record.received_ns).collect()
+        std::iter::from_fn(|| merge.pop()).map(|record| record.received_ns).collect()
     }
 
     #[test]

@@ -106,8 +106,8 @@ impl<'a> Worker<'a> {
             self.computation.note_clock(now_ns);
             self.computation.note_keep(now_ns)?;
             let mut unyielded = 0;
-            while let Some((vgroup, record)) = self.feed.merge.pop() {
-                self.computation.note(&record, vgroup, &target.options, now_ns);
+            while let Some(record) = self.feed.merge.pop() {
+                self.computation.note(&record, &target.options, now_ns);
                 has_noted = true;
                 unyielded += record.changes.len();
                 if unyielded >= CHANGES_PER_YIELD {

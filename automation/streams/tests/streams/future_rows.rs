@@ -54,16 +54,15 @@ impl Hours {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_future_row_is_named_and_stops_no_table() {
     let cases: [(&str, &[&str]); 5] = [
-        ("INTERVAL(1m)", &["1", "2", "3", "4"]),
-        ("SESSION(ts, 1m)", &["1", "2", "3", "4"]),
-        // A state closes only with the next row of its own table.
+        ("INTERVAL(30m)", &["1", "2", "3"]),
+        ("SESSION(ts, 30m)", &["1", "2", "3"]),
         ("STATE_WINDOW(v)", &["1", "2", "3"]),
         ("EVENT_WINDOW START WITH v % 2 = 1 END WITH v > 3", &["5", "8"]),
         ("COUNT_WINDOW(2)", &["5", "5"]),
     ];
     for (window, totals) in cases {
         let h = Hours::new().await;
-        h.create("", window).await;
+        h.create("IGNORE EXPIRED 1", window).await;
         h.write("wrong", &[(-9, 1), (DECADE, 99)]).await;
         h.write("other", &[(-8, 2), (-7, 3)]).await;
         h.write("wrong", &[(-6, 4)]).await;
@@ -77,12 +76,11 @@ async fn a_future_row_is_named_and_stops_no_table() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_time_zone_makes_no_row_late() {
     let h = Hours::new().await;
-    h.create("", "INTERVAL(1m)").await;
+    h.create("IGNORE EXPIRED 1", "INTERVAL(30m)").await;
     h.write("ahead", &[(14, 9)]).await;
-    h.write("other", &[(1, 1)]).await;
+    h.write("ahead", &[(1, 1)]).await;
+    h.write("other", &[(-3, 2)]).await;
     h.expect(&["1"]).await;
-    h.write("other", &[(2, 2)]).await;
-    h.expect(&["1", "2"]).await;
     assert_eq!([h.status("expired_rows").await, h.status("future_rows").await], ["0", "0"]);
 }
 
@@ -90,9 +88,9 @@ async fn a_wrong_time_zone_makes_no_row_late() {
 async fn a_stored_future_row_is_written_when_its_time_has_come() {
     let h = Hours::new().await;
     h.write("forecast", &[(-9, 1), (48, 3), (50, 4)]).await;
-    h.create("FILL_HISTORY 1", "INTERVAL(1m)").await;
+    h.create("FILL_HISTORY 1", "INTERVAL(30m)").await;
     h.expect(&[]).await;
-    h.write("other", &[(-8, 2)]).await;
+    h.write("forecast", &[(-8, 2)]).await;
     h.expect(&["1"]).await;
     assert_eq!([h.status("future_rows").await, h.status("future_table").await], ["2", "forecast"]);
 
@@ -104,7 +102,7 @@ async fn a_stored_future_row_is_written_when_its_time_has_come() {
 #[tokio::test(flavor = "multi_thread")]
 async fn at_once_writes_the_window_of_a_future_row_until_it_is_deleted() {
     let h = Hours::new().await;
-    h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
+    h.create("TRIGGER AT_ONCE", "INTERVAL(30m)").await;
     h.write("wrong", &[(DECADE, 99)]).await;
     h.expect(&["99"]).await;
     h.f.sql("DELETE FROM wrong WHERE ts > NOW").await;
@@ -114,7 +112,7 @@ async fn at_once_writes_the_window_of_a_future_row_until_it_is_deleted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn max_delay_writes_the_window_of_a_future_row_after_a_restart() {
     let h = Hours::new().await;
-    h.create("TRIGGER MAX_DELAY 1h", "INTERVAL(1m)").await;
+    h.create("TRIGGER MAX_DELAY 1h", "INTERVAL(30m)").await;
     h.write("wrong", &[(DECADE, 99)]).await;
     h.expect(&[]).await;
     h.f.engine.clock().jump_ns(2 * HOUR_NS);
@@ -126,8 +124,8 @@ async fn max_delay_writes_the_window_of_a_future_row_after_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_result_of_a_future_row_stops_no_downstream_stream() {
     let h = Hours::new().await;
-    h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
-    let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(1m)";
+    h.create("TRIGGER AT_ONCE", "INTERVAL(30m)").await;
+    let query = "SELECT _wstart AS w, SUM(total) AS total FROM r PARTITION BY tbname INTERVAL(30m)";
     h.f.sql(&format!("CREATE STREAM chained INTO r2 AS {query}")).await;
     let mut supervisor = StreamSupervisor::start(&h.f.engine);
     h.write("wrong", &[(DECADE, 99)]).await;
@@ -140,12 +138,15 @@ async fn the_result_of_a_future_row_stops_no_downstream_stream() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_stream_notices_that_the_clock_has_reached_a_future_row() {
     let h = Hours::new().await;
-    h.create("", "INTERVAL(1m)").await;
+    h.create("", "INTERVAL(30m)").await;
     h.write("forecast", &[(-9, 1), (48, 2), (50, 3)]).await;
     let mut supervisor = StreamSupervisor::start(&h.f.engine);
     h.f.await_rows("SELECT future_rows FROM information_schema.ins_streams", &["2"]).await;
     h.f.engine.clock().jump_ns(72 * HOUR_NS);
-    h.f.await_rows(TOTALS, &["1", "2"]).await;
+    // The table may or may not count as silent before the stream has found its newest row.
+    h.f.await_rows("SELECT total FROM r WHERE total < 3 ORDER BY w", &["1", "2"]).await;
+    h.f.engine.clock().jump_ns(HOUR_NS);
+    h.f.await_rows(TOTALS, &["1", "2", "3"]).await;
     supervisor.stop().await;
 }
 
@@ -155,7 +156,7 @@ async fn a_stuck_checkpoint_recovers_without_writing_history() {
     for first_hour in [-3, DECADE] {
         let h = Hours::new().await;
         h.write("other", &[(-50, 50)]).await;
-        h.create("", "INTERVAL(1m)").await;
+        h.create("", "INTERVAL(30m)").await;
         h.write("wrong", &[(DECADE, 99)]).await;
         h.write("other", &[(2, 1), (3, 2), (4, 3)]).await;
 
@@ -166,7 +167,7 @@ async fn a_stuck_checkpoint_recovers_without_writing_history() {
         for (vgroup, offset) in &mut progress.offsets {
             *offset = h.f.engine.vnode(*vgroup).unwrap().log_end().await.unwrap();
         }
-        progress.min_time = Some(h.start_ms + first_hour * HOUR_MS - 60_000);
+        progress.min_time = Some(h.start_ms + first_hour * HOUR_MS - HOUR_MS);
         progress.max_time = Some(h.start_ms + DECADE * HOUR_MS);
         mnode.checkpoint_stream(stream.id, stream.epoch, progress).await.unwrap();
 
@@ -182,7 +183,7 @@ async fn a_stuck_checkpoint_recovers_without_writing_history() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_that_were_late_by_a_clock_years_ahead_are_filled_in() {
     let h = Hours::new().await;
-    h.create("", "INTERVAL(1m)").await;
+    h.create("IGNORE EXPIRED 1", "INTERVAL(30m)").await;
     h.write("device", &[(-9, 1)]).await;
     h.f.engine.clock().jump_ns(DECADE * HOUR_NS);
     h.write("device", &[(DECADE, 99)]).await;
@@ -205,7 +206,7 @@ async fn rows_that_were_late_by_a_clock_years_ahead_are_filled_in() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_message_names_only_a_future_row_that_is_stored() {
     let h = Hours::new().await;
-    h.create("TRIGGER AT_ONCE", "INTERVAL(1m)").await;
+    h.create("TRIGGER AT_ONCE", "INTERVAL(30m)").await;
     h.write("early", &[(DECADE, 1)]).await;
     h.expect(&["1"]).await;
     h.write("wrong", &[(DECADE + 1, 2)]).await;

@@ -37,15 +37,16 @@ impl Fixture {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_window_that_is_closed_right_closes_after_its_end() {
     let f = Fixture::new().await;
-    f.sql(&format!("CREATE STREAM h INTO hourly AS {HOURLY} CLOSED RIGHT")).await;
+    f.sql(&format!("CREATE STREAM h IGNORE EXPIRED 1 INTO hourly AS {HOURLY} CLOSED RIGHT")).await;
     let totals = "SELECT SUM(total) FROM hourly INTERVAL(1h)";
     f.write_minutes("a", &[30, 60, 120]).await;
     f.run_streams().await;
     assert_eq!(f.sql(totals).await, ["2"]);
 
-    // With the watermark at minute 120, only the first of these rows is late.
-    f.write_minutes("bb", &[60, 120]).await;
-    f.write_minutes("a", &[121]).await;
+    // After minute 120, only the first row of the second write is late.
+    for minutes in [&[120][..], &[59, 119], &[121]] {
+        f.write_minutes("a", minutes).await;
+    }
     f.run_streams().await;
     assert_eq!(f.sql(totals).await, ["2", "2"]);
     assert_eq!(f.counts("h").await, [1, 0, 0, 1, 0]);
@@ -54,13 +55,15 @@ async fn a_window_that_is_closed_right_closes_after_its_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn late_and_untreated_rows_are_counted_once() {
     let f = Fixture::new().await;
-    assert_eq!(f.note(&format!("CREATE STREAM h INTO hourly AS {HOURLY}")).await, None);
-    f.sql(&format!("CREATE STREAM all_rows IGNORE EXPIRED 0 INTO complete AS {HOURLY}")).await;
+    assert_eq!(f.note(&format!("CREATE STREAM h IGNORE EXPIRED 1 INTO hourly AS {HOURLY}")).await, None);
+    f.sql(&format!("CREATE STREAM all_rows INTO complete AS {HOURLY}")).await;
     f.write_minutes("a", &[0, 60, 130]).await;
     f.run_streams().await;
     assert_eq!(f.counts("h").await, [0; 5]);
 
-    // The window from minute 120 on is still open. The second write has irregular gaps.
+    // The window from minute 120 on is still open. The last write has irregular gaps.
+    f.write_minutes("bb", &[10]).await;
+    f.write_minutes("bb", &[130]).await;
     f.write_minutes("bb", &[30, 60, 90, 120]).await;
     f.write_minutes("bb", &[100, 101, 119, 125]).await;
     f.run_streams().await;
@@ -71,7 +74,8 @@ async fn late_and_untreated_rows_are_counted_once() {
     f.write_minutes("a", &[140, 141]).await;
     f.write_minutes("ccc", &[142]).await;
     f.sql("RESUME STREAM IGNORE UNTREATED h").await;
-    f.write_minutes("a", &[5, 150]).await;
+    f.write_minutes("a", &[150]).await;
+    f.write_minutes("a", &[5]).await;
     for _ in 0..2 {
         f.run_streams().await;
         assert_eq!(f.counts("h").await, [7, 3, 0, 10, 0]);
@@ -95,7 +99,7 @@ async fn a_burst_before_a_stream_makes_no_row_late() {
     produce("a", 50_000).await;
     let query = "SELECT _wstart, COUNT(*) AS n FROM m PARTITION BY tbname INTERVAL(1s)";
     for (name, history) in [("fresh", 0), ("filled", 1)] {
-        f.sql(&format!("CREATE STREAM {name} TRIGGER AT_ONCE FILL_HISTORY {history} INTO {name} AS {query}"))
+        f.sql(&format!("CREATE STREAM {name} TRIGGER AT_ONCE IGNORE EXPIRED 1 FILL_HISTORY {history} INTO {name} AS {query}"))
             .await;
     }
     produce("a", 1).await;

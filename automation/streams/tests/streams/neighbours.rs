@@ -131,17 +131,21 @@ async fn the_next_row_corrects_a_closed_average() {
     let select =
         "SELECT _wstart AS w, CAST(ROUND(TWA(v)) AS INT) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
     f.sql(&format!("CREATE STREAM st INTO r AS {select}")).await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
     f.write_readings("a", &[(0, 0)]).await;
-    f.write_readings("b", &[(300, 7)]).await;
-    f.expect_totals(&["0"]).await;
+    f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
+    f.engine.clock().advance_ns(60 * MINUTE_MS * 1_000_000);
+    f.await_rows(TOTALS, &["0"]).await;
+    supervisor.stop().await;
     // Its own window stays open.
     f.write_readings("a", &[(330, 330)]).await;
     f.expect_totals(&["30"]).await;
-    // The second window of `a` begins at the value 300.
+    // The second window begins at the value 300.
     f.write_readings("a", &[(360, 360)]).await;
-    f.expect_totals(&["30", "7", "330"]).await;
-    f.sql(&format!("DELETE FROM a WHERE ts > {START_MS}")).await;
-    f.expect_totals(&["0", "7"]).await;
+    f.expect_totals(&["30", "330"]).await;
+    f.delete_minute("a", 330).await;
+    f.write_readings("a", &[(360, 720)]).await;
+    f.expect_totals(&["60"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,15 +166,4 @@ async fn hours_add_up_to_days_across_a_clock_change() {
     f.expect_totals(&["230", "230", "240"]).await;
     f.write_readings("a", &[(23 * 60 + 30, 235)]).await;
     f.expect_totals(&["235", "225", "240"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_would_ignore_corrections_gets_a_note() {
-    let f = Fixture::new().await;
-    f.sql("CREATE STREAM st INTO hours AS SELECT _wstart AS w, INCREASE(v) AS total FROM s INTERVAL(1h)")
-        .await;
-    let days = "SELECT _wstart AS w, SUM(total) AS total FROM hours INTERVAL(1d)";
-    let note = f.note(&format!("CREATE STREAM usual INTO r1 AS {days}")).await.unwrap();
-    assert!(note.ends_with("create it with IGNORE EXPIRED 0"), "{note}");
-    assert_eq!(f.note(&format!("CREATE STREAM complete IGNORE EXPIRED 0 INTO r2 AS {days}")).await, None);
 }

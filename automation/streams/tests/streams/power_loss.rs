@@ -139,25 +139,25 @@ async fn after_power_loss(before: &Fixture, disk: &SimDisk) -> Fixture {
 async fn a_power_loss_of_the_source_corrects_results_and_adds_no_history() {
     const LAG: &str = "SELECT `lag` FROM information_schema.ins_streams";
     let [history, first, second, third, fourth] =
-        [-9, 0, 1, 2, 3].map(|minute: i64| 1_700_000_040_000 + minute * 60_000);
+        [-9, 0, 1, 2, 3].map(|hour: i64| 1_699_999_200_000 + hour * 3_600_000);
     let disk = SimDisk::new();
     let f = Fixture::open(tempfile::tempdir().unwrap(), Arc::new(disk.clone()), |_| {}).await;
     let f = f.populated().await;
     f.sql(&format!("INSERT INTO a USING s TAGS (1) VALUES ({history}, 1)")).await;
-    f.sql("CREATE STREAM sums TRIGGER WINDOW_CLOSE INTO r AS SELECT _wstart AS w, SUM(v) AS total FROM s INTERVAL(1m)")
+    f.sql("CREATE STREAM sums TRIGGER WINDOW_CLOSE INTO r AS SELECT _wstart AS w, SUM(v) AS total FROM s INTERVAL(1h)")
         .await;
     f.sql(&format!("INSERT INTO a VALUES ({first}, 10) ({second}, 20)")).await;
     let mut supervisor = StreamSupervisor::start(&f.engine);
     f.await_rows("SELECT total FROM r", &["10"]).await;
     f.await_rows(LAG, &["0"]).await;
     supervisor.stop().await;
-    // What lost rows leave: a changed result, and those of two windows that are open again, of which one has no row.
+    // What lost rows leave: a changed result, that of a window that is open again, and that of one without a row.
     let child = f.sql("SELECT tbname FROM r").await.concat();
     f.sql(&format!("INSERT INTO `{child}` VALUES ({first}, 11) ({second}, 21) ({third}, 30)")).await;
 
     let restarted = Box::pin(after_power_loss(&f, &disk)).await;
     let mut supervisor = StreamSupervisor::start(&restarted.engine);
-    restarted.await_rows("SELECT total FROM r", &["10"]).await;
+    restarted.await_rows("SELECT total FROM r ORDER BY w", &["10", "21"]).await;
     restarted.await_rows(LAG, &["0"]).await;
     supervisor.stop().await;
 

@@ -129,7 +129,7 @@ impl Parser<'_> {
                 Trigger::AtOnce
             },
             watermark_ns: options.watermark_ns.unwrap_or(0),
-            ignore_expired: options.ignore_expired.unwrap_or(true),
+            ignore_expired: options.ignore_expired.unwrap_or(false),
             ignore_update: options.ignore_update.unwrap_or(true),
             fill_history: options.fill_history.unwrap_or(false),
             target,

@@ -36,7 +36,7 @@ pub(super) async fn create_pipelines(
         "CREATE TOPIC readings AS STABLE demo.meters",
         "CREATE TOPIC high_voltage AS SELECT ts, tbname, location, voltage FROM demo.meters WHERE voltage > 238",
         "CREATE TOPIC boilers AS STABLE plant.boilers",
-        "CREATE STREAM per_minute TRIGGER MAX_DELAY 5s IGNORE EXPIRED 0 FILL_HISTORY 1 \
+        "CREATE STREAM per_minute TRIGGER MAX_DELAY 5s FILL_HISTORY 1 \
          INTO demo.meters_1m TAGS (location VARCHAR(24)) SUBTABLE(location) AS \
          SELECT _wstart AS ts, AVG(current) AS current, AVG(voltage) AS voltage, MAX(voltage) AS peak_voltage \
          FROM demo.meters PARTITION BY location INTERVAL(1m)",

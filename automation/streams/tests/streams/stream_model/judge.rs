@@ -64,12 +64,14 @@ impl Judge {
         }
         let (mut expected, mut rows) = (merged(expected), rows.to_vec());
         if self.stream.trigger == Trigger::WindowClose {
-            // The model has no watermark. The row at the clock's time has closed the earlier windows.
-            expected.retain(|row| row.end <= source.now || rows.iter().any(|found| found.start == row.start));
             assert!(
-                rows.iter().all(|row| row.end <= source.watermark_max()),
+                rows.iter().all(|row| row.end <= source.watermark_max().max(source.now)),
                 "an open window has a result: {rows:?}"
             );
+            // The streams restart before a table is silent. A window that a table has not passed may keep an earlier result.
+            let is_closed = |row: &Row| self.finals.contains(row) || self.is_passed(source, row);
+            expected.retain(is_closed);
+            rows.retain(is_closed);
         } else if self.stream.window != Window::Event {
             assert_eq!(
                 sum(rows.iter().map(|row| row.total)),
@@ -157,6 +159,16 @@ impl Judge {
         }
         self.finals.extend(merged(finals));
         self.ranges = ranges;
+    }
+
+    /// Whether each table of the result's partition with a row in its window has a later one, up to the clock's time.
+    fn is_passed(&self, source: &Source, row: &Row) -> bool {
+        source.tables.iter().enumerate().all(|(index, table)| {
+            let is_in_partition = row.table.map_or(table.tag == row.tag, |own| own == index);
+            !is_in_partition
+                || rows_in(table, row.start..row.end).is_empty() && row.end <= source.now
+                || !rows_in(table, row.end..source.now + 1).is_empty()
+        })
     }
 
     const fn is_interval(&self) -> bool {

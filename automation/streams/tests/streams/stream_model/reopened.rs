@@ -12,7 +12,7 @@ async fn write(server: &mut Server, hour: i64, value: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_window_that_only_a_lost_row_had_closed_has_no_result() {
+async fn a_window_that_only_a_lost_row_had_closed_is_corrected_when_it_closes_again() {
     for passed_writes in [0, 1, 3] {
         let source = Source::new(96, 96);
         let mut server = Server::start(0, &source).await;
@@ -34,13 +34,14 @@ async fn a_window_that_only_a_lost_row_had_closed_has_no_result() {
 
         let mut supervisor = server.start_streams();
         write(&mut server, source.now - 7, 4).await;
-        write(&mut server, source.now, 5).await;
+        server.change(&Change::Write((0..TABLES).map(|table| ((table, source.now), 5)).collect())).await;
         server.await_rows(TOTALS, &["1", "4"]).await;
         supervisor.stop().await;
 
         server.restart_from(durable).await;
         let mut supervisor = server.start_streams();
-        server.await_rows(TOTALS, &["1"]).await;
+        server.await_lag_0().await;
+        server.await_rows(TOTALS, &["1", "4"]).await;
         write(&mut server, source.now, 6).await;
         server.await_rows(TOTALS, &["1", "2"]).await;
         supervisor.stop().await;

@@ -4,9 +4,7 @@ use model::Result;
 
 use super::draft::Writer;
 use super::translation::Span;
-use super::trigger::WindowTrigger;
 use super::{MAX_DELAY_MIN_NS, Parser};
-use crate::ast::Window;
 use crate::lexer::{Token, TokenKind};
 use crate::parser::no_effect::NoEffect;
 
@@ -53,13 +51,13 @@ impl TriggerOptions {
 
 impl Parser<'_> {
     /// `[STREAM_OPTIONS(one | two)]`
-    pub(super) fn trigger_options(&mut self, trigger: &WindowTrigger) -> Result<TriggerOptions> {
+    pub(super) fn trigger_options(&mut self) -> Result<TriggerOptions> {
         let options = self.clause("STREAM_OPTIONS", |p| {
             let (mut options, mut seen) = (TriggerOptions::default(), Vec::new());
             loop {
                 let token = p.expect(TokenKind::Word).map_err(|error| error.hint(SUPPORTED))?;
                 let name = p.text_of(token).to_ascii_uppercase();
-                p.trigger_option(token, &name, trigger, &mut options)?;
+                p.trigger_option(token, &name, &mut options)?;
                 let kind = name.replace("FILL_HISTORY_FIRST", "FILL_HISTORY");
                 if seen.contains(&kind) {
                     let error = p.invalid_stream_option(token, "an option is given twice");
@@ -75,13 +73,7 @@ impl Parser<'_> {
     }
 
     /// Reads what follows the option `name` at `token`.
-    fn trigger_option(
-        &mut self,
-        token: Token,
-        name: &str,
-        trigger: &WindowTrigger,
-        options: &mut TriggerOptions,
-    ) -> Result<()> {
+    fn trigger_option(&mut self, token: Token, name: &str, options: &mut TriggerOptions) -> Result<()> {
         match name {
             "WATERMARK" => options.watermark = Some(self.option_duration()?.1),
             "MAX_DELAY" => options.max_delay = Some(self.option_duration()?),
@@ -92,10 +84,7 @@ impl Parser<'_> {
                     .hint(format!("leave it out, or write {name} | PRE_FILTER(_c0 >= start)")));
             }
             "FILL_HISTORY" | "FILL_HISTORY_FIRST" => options.fills_history = true,
-            "IGNORE_DISORDER" => {
-                self.check_ignore_disorder(token, trigger)?;
-                options.ignores_disorder = true;
-            }
+            "IGNORE_DISORDER" => options.ignores_disorder = true,
             "IGNORE_NODATA_TRIGGER" => options.skips_empty_windows = true,
             "DELETE_RECALC" => options.recomputes_deleted = true,
             "DELETE_OUTPUT_TABLE" => options.drops_output_tables = true,
@@ -111,20 +100,6 @@ impl Parser<'_> {
 
     fn option_duration(&mut self) -> Result<(i64, Span)> {
         self.in_parentheses(|p| p.with_span(Self::stream_duration_ns))
-    }
-
-    /// Intervals and sessions expire by one watermark for all partitions, which would drop the rows of a partition
-    /// that is behind although they are in order.
-    fn check_ignore_disorder(&self, token: Token, trigger: &WindowTrigger) -> Result<()> {
-        if trigger.keys.is_empty()
-            || !matches!(trigger.window, Window::Interval { .. } | Window::Session { .. })
-        {
-            return Ok(());
-        }
-        let construct = format!("IGNORE_DISORDER with PARTITION BY and {}", trigger.window.name());
-        Err(self
-            .unsupported_at(construct, token)
-            .hint("all partitions share one watermark: leave it out, so that late rows update their windows"))
     }
 
     fn trigger_event_types(&mut self) -> Result<()> {

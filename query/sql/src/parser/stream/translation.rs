@@ -41,7 +41,7 @@ impl<'a> Parser<'a> {
         check_stream_length(end.saturating_sub(first.start))?;
         self.join_placeholders();
         let trigger = self.window_trigger()?;
-        let options = self.trigger_options(&trigger)?;
+        let options = self.trigger_options()?;
         self.refuse_notify()?;
         let output = self.trigger_output(&trigger.keys)?;
         self.expect_word("AS").map_err(|error| error.hint(TRIGGER_FORM))?;

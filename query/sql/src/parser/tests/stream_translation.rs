@@ -134,7 +134,6 @@ fn what_has_no_translation_is_refused_at_its_place() {
         (option("DELETE_RECALC|^force_output"), "FORCE_OUTPUT"),
         (option("^CALC_NOTIFY_ONLY"), "CALC_NOTIFY_ONLY"),
         (option("^FILL_HISTORY('2026-01-01')"), "start time"),
-        (option("^IGNORE_DISORDER"), "IGNORE_DISORDER with PARTITION BY"),
         (option("EVENT_TYPE(WINDOW_CLOSE|^WINDOW_OPEN)"), "WINDOW_OPEN"),
         (tag("a BIGINT AS ^_tgrpid"), "_tgrpid"),
         (tag("a INT AS ^v"), "not in PARTITION BY"),

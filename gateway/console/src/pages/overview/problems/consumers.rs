@@ -176,7 +176,7 @@ fn stream(task: &Task) -> Option<Problem> {
         let remedy = "Its target is out of date. Remove the cause; the stream retries by itself.";
         (Tone::Bad, "has failed".to_owned(), remedy)
     } else if task.ignored_rows > 0 {
-        let remedy = "Its target may lack them. To include late rows, create it again with IGNORE EXPIRED 0 and FILL_HISTORY 1.";
+        let remedy = "Its target may lack them. To include late rows, create it again with FILL_HISTORY 1 and without IGNORE EXPIRED 1.";
         (Tone::Neutral, format!("has ignored {}", counted(task.ignored_rows, "row")), remedy)
     } else {
         return None;
