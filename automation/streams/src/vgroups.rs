@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engine::Engine;
 use futures::future::try_join_all;
 use model::stream::Stream;
-use model::{Code, Error, Result, Version, VgroupId};
+use model::{Code, Error, Feature, Result, Version, VgroupId};
 use vnode::Fence;
 
 use crate::source_keep::SourceKeep;
@@ -63,7 +63,7 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let start =
         |vgroup| offsets.get(&vgroup).copied().or((!layout.is_retired(vgroup)).then_some(Version::ZERO));
     let starts = layout.log_vgroups().into_iter().filter_map(|vgroup| Some((vgroup, start(vgroup)?)));
-    let lags = starts.map(|(vgroup, from)| async move { engine.vnode(vgroup)?.change_lag(from).await });
+    let lags = starts.map(|(vgroup, from)| async move { vgroup_lag(engine, stream, vgroup, from).await });
     let lags = Vec::from_iter(lags);
     let lag = try_join_all(lags).await?.into_iter().fold(0, u64::saturating_add);
     let has_layout = BTreeSet::from_iter(&layout.vgroups).into_iter().eq(offsets.keys());
@@ -72,6 +72,21 @@ pub(crate) async fn stream_lag(engine: &Engine, stream: &Stream) -> Result<u64> 
     let has_new_keep = stream.progress.finals.keep_digest.is_some_and(|digest| digest != current);
     let is_busy = has_new_keep || stream.progress.backfill.is_some() || !stream.progress.untreated.is_empty();
     Ok(lag.max(u64::from(is_busy || !has_layout)))
+}
+
+/// The same in one vgroup, from the version `from` on.
+pub(crate) async fn vgroup_lag(
+    engine: &Engine,
+    stream: &Stream,
+    vgroup: VgroupId,
+    from: Version,
+) -> Result<u64> {
+    let vnode = engine.vnode(vgroup)?;
+    if engine.metadata().level().has(Feature::RelationWaits) {
+        vnode.relation_lag(stream.source_relation(), from).await
+    } else {
+        vnode.change_lag(from).await
+    }
 }
 
 /// The offsets from which a stream reads only what is written to `database` after this call.

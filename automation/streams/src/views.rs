@@ -17,7 +17,7 @@ use crate::service::Streams;
 use crate::source_keep::SourceKeep;
 use crate::stored_rows;
 use crate::table::counted;
-use crate::vgroups::{source_log_ends, stream_lag};
+use crate::vgroups::{source_log_ends, stream_lag, vgroup_lag};
 
 /// How often a waiting statement looks at the checkpoint, which changes at most this often.
 const POLL_PERIOD: Duration = Duration::from_millis(100);
@@ -178,7 +178,7 @@ impl Streams {
         let mut is_newer = false;
         for (vgroup, end) in ends {
             let Some(&offset) = stream.progress.offsets.get(vgroup) else { return Ok(false) };
-            if offset < *end && self.engine.vnode(*vgroup)?.change_lag(offset).await? > 0 {
+            if offset < *end && vgroup_lag(&self.engine, stream, *vgroup, offset).await? > 0 {
                 return Ok(false);
             }
             is_newer |= offset > *end;

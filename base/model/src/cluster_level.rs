@@ -28,6 +28,12 @@ pub enum Feature {
 
     /// The mnode lists the copies that transaction blocks have saved.
     SavedCopies,
+
+    /// A stream waits only for the changes of its source, and its lag counts only those.
+    RelationWaits,
+
+    /// A backup's listing names the server's time zone.
+    BackupZone,
 }
 
 impl Feature {
@@ -38,6 +44,8 @@ impl Feature {
             Self::NewerNames => (13, "a new function or rule node"),
             Self::DeferredSync => (13, "an answer before the fsync"),
             Self::SavedCopies => (13, "finishing a rollback after a crash"),
+            Self::RelationWaits => (13, "waiting for the changes of one table"),
+            Self::BackupZone => (13, "the time zone in a backup"),
         }
     }
 }

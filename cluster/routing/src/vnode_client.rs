@@ -149,6 +149,13 @@ pub trait VnodeClient: fmt::Debug + Send + Sync {
     /// The lag of a stream that resumes at `from`.
     fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>>;
 
+    /// As [`Self::await_changes`], for the changes of one relation. Returns false if it has ended only because of the time. It
+    /// needs [`model::Feature::RelationWaits`].
+    fn await_relation(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<bool>>;
+
+    /// As [`Self::change_lag`], but 0 if only other relations were written. It needs the same feature.
+    fn relation_lag(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<u64>>;
+
     /// What KEEP hides and has deleted of a super table or table. Reads no file.
     fn retention(&self, request: vnode::RetentionRequest) -> BoxFuture<'_, Result<vnode::Retention>>;
 

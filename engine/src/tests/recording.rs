@@ -130,6 +130,8 @@ forward! {
     read_changes(request: [vnode::changes::ChangesRequest]) -> vnode::changes::ChangeBatch;
     await_changes(from: [Version]) -> ();
     retention(request: [vnode::RetentionRequest]) -> vnode::Retention;
+    await_relation(relation: [TableUid], from: [Version]) -> bool;
+    relation_lag(relation: [TableUid], from: [Version]) -> u64;
     change_lag(from: [Version]) -> u64;
     fence(fence: [vnode::Fence]) -> ();
     data_files() -> Vec<store::FileMeta>;

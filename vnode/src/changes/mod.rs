@@ -7,6 +7,8 @@ mod read;
 mod spacing;
 mod types;
 
-pub(crate) use read::{fill, find, last, mark_power_loss, seek, skip_deleted, wait};
+pub(crate) use read::{
+    fill, find, last, mark_power_loss, seek, skip_deleted, skip_unchanged, wait, wait_for_relation,
+};
 pub use spacing::Spacing;
 pub use types::{Change, ChangeBatch, ChangeRecord, ChangesRequest};

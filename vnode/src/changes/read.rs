@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::invariant::Invariant as _;
-use model::{Code, Error, Result, Version};
+use model::{Code, Error, Result, TableUid, Version};
 use wal::WalError;
 
 use super::decode::Decoder;
@@ -52,6 +52,14 @@ pub(crate) fn skip_deleted(replica: &Replica, request: &ChangesRequest) -> Versi
         from.max(first)
     } else {
         from
+    }
+}
+
+/// Moves `batch` to its end if no record from its position on has changed the relation.
+pub(crate) fn skip_unchanged(replica: &Replica, relation: TableUid, batch: &mut ChangeBatch) {
+    let state = replica.state.read();
+    if !batch.is_caught_up() && state.relation_ends.of(relation) <= batch.next {
+        (batch.next, batch.read_until_ns) = (batch.end, state.received_ns());
     }
 }
 
@@ -168,15 +176,31 @@ pub(crate) async fn wait(replica: &Replica, from: Version) {
             applied.passed(seen).await;
         }
     };
+    wait_for(replica, written).await;
+}
+
+/// As [`wait`], for a record that may have changed the relation. Returns false after [`WAIT_MAX`].
+pub(crate) async fn wait_for_relation(replica: &Replica, relation: TableUid, from: Version) -> bool {
+    let changed = {
+        let state = replica.state.read();
+        if state.relation_ends.of(relation).min(state.shown_end()) > from || state.sealed_at().is_some() {
+            return true;
+        }
+        state.relation_ends.changed(relation)
+    };
+    wait_for(replica, changed).await
+}
+
+async fn wait_for(replica: &Replica, written: impl Future<Output = ()>) -> bool {
     let (mut status, mut closing) = (replica.group.status(), replica.closing.subscribe());
     let deposed = async { while replica.group.serving_term().is_ok() && status.changed().await.is_ok() {} };
     let closed = async { closing.wait_for(|is_closing| *is_closing).await.is_ok() };
     tokio::select! {
         biased;
-        () = written => {}
-        () = deposed => {}
-        _ = closed => {}
-        () = tokio::time::sleep(WAIT_MAX) => {}
+        () = written => true,
+        () = deposed => true,
+        _ = closed => true,
+        () = tokio::time::sleep(WAIT_MAX) => false,
     }
 }
 

@@ -17,6 +17,7 @@ mod groups;
 mod keep;
 mod passed;
 mod producers;
+mod relation_ends;
 mod row_numbers;
 mod schemas;
 mod snapshots;
@@ -62,6 +63,7 @@ pub use groups::{Committed, GroupKey, GroupPass, GroupState, Groups, RowMark};
 pub(crate) use passed::Passed;
 pub(crate) use producers::{AppliedWrite, Producers, WriteStatus};
 pub use row_numbers::RowNumbers;
+use relation_ends::RelationEnds;
 pub(crate) use row_numbers::{JUMP_ROWS, RowGap};
 pub use schemas::Schemas;
 pub(crate) use snapshots::HOLD_IDLE_NS;
@@ -123,6 +125,7 @@ pub struct VnodeState {
     applied: Version,
     /// Version after the last record of a kind that topics show.
     shown_end: Version,
+    pub(crate) relation_ends: RelationEnds,
     received_ns: i64,
     next_table: u64,
     /// Records applied since the vnode was opened, except Raft's own. Within one term, this tells the proposer how many
@@ -163,6 +166,7 @@ impl VnodeState {
             flush_trigger: Arc::default(),
             applied,
             shown_end: applied.next(),
+            relation_ends: RelationEnds::at(applied.next()),
             received_ns,
             next_table,
             own_records: 0,
@@ -228,6 +232,9 @@ impl VnodeState {
             self.passed.extend_over_internal(self.shown_end, version);
             self.shown_end = version.next();
             self.groups.close_passes(version);
+        }
+        if matches!(kind, Kind::Meta | Kind::Delete) {
+            self.relation_ends.note_all(version.next());
         }
         if matches!(kind, Kind::Offset | Kind::Owner | Kind::Topic) {
             self.groups.changes += 1;
@@ -305,6 +312,7 @@ impl VnodeState {
                 self.note_generated(&block.rows, time_ns).map_err(RecordError::internal)?;
             }
             self.note_misfits(&block.rows);
+            self.relation_ends.note_write(block.rows.owner, version.next());
             self.store.apply(version, block.rows).map_err(RecordError::internal)?;
         }
         self.check_memory();

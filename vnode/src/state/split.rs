@@ -57,6 +57,7 @@ impl VnodeState {
                     hold_ns: held.hold_ns,
                 })
         });
+        self.relation_ends.note_all(self.shown_end);
         self.split.seal = Some(Seal {
             at,
             topics: self.topics.iter().cloned().collect(),

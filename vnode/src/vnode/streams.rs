@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::{Code, Error, Result, Version};
+use model::{Code, Error, Result, TableUid, Version};
 
 use super::Vnode;
 use crate::blocking::blocking;
@@ -29,6 +29,7 @@ impl Vnode {
                 self.read_barrier().await?;
                 batch = changes::seek(&self.replica, changes::skip_deleted(&self.replica, &request));
             }
+            changes::skip_unchanged(&self.replica, request.relation, &mut batch);
             if !batch.is_caught_up() {
                 let replica = Arc::clone(&self.replica);
                 batch = blocking(move || changes::fill(&replica, &request, batch)).await?;
@@ -47,6 +48,35 @@ impl Vnode {
             self.serving_term()?;
             changes::wait(&self.replica, from).await;
             Ok(())
+        })
+    }
+
+    /// As [`await_changes`](Self::await_changes), but writes to other relations do not end the wait. Returns false if it has
+    /// ended only because of the time.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`].
+    #[inline(never)]
+    pub fn await_relation(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            self.serving_term()?;
+            Ok(changes::wait_for_relation(&self.replica, relation, from).await)
+        })
+    }
+
+    /// As [`change_lag`](Self::change_lag), but 0 if only other relations were written from `from` on.
+    ///
+    /// # Errors
+    /// [`Code::NotLeader`].
+    #[inline(never)]
+    pub fn relation_lag(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            let lag = self.change_lag(from).await?;
+            if lag == 0 || self.replica.state.read().relation_ends.of(relation) > from {
+                return Ok(lag);
+            }
+            let batch = changes::seek(&self.replica, from.max(self.replica.group.log().first_version()));
+            Ok(u64::from(batch.lost || batch.sealed))
         })
     }
 

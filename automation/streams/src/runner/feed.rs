@@ -8,11 +8,14 @@ use futures::future::{BoxFuture, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use model::stream::Stream;
-use model::{Error, Result, Version, VgroupId};
+use model::{Error, Feature, Result, TableUid, Version, VgroupId};
 use routing::CatalogCache;
 use vnode::changes::ChangesRequest;
 
 use super::merge::Merge;
+
+/// After this many waits of a few seconds, the stream moves its checkpoint past the records of other tables.
+const IDLE_WAITS_MAX: usize = 12;
 
 pub(super) struct Feed<'a> {
     engine: &'a Engine,
@@ -69,7 +72,7 @@ impl<'a> Feed<'a> {
         let engine = self.engine;
         for (vgroup, &Cursor { next, is_sealed, .. }) in self.merge.cursors.iter() {
             if !is_sealed && self.awaited.insert(vgroup) {
-                let wait = async move { engine.vnode(vgroup)?.await_changes(next).await };
+                let wait = await_changes(engine, vgroup, self.request.relation, next);
                 self.waits.push(wait.map(move |result| (vgroup, result)).boxed());
             }
         }
@@ -93,4 +96,16 @@ impl<'a> Feed<'a> {
         }
         Ok(())
     }
+}
+
+async fn await_changes(engine: &Engine, vgroup: VgroupId, relation: TableUid, from: Version) -> Result<()> {
+    if !engine.metadata().level().has(Feature::RelationWaits) {
+        return engine.vnode(vgroup)?.await_changes(from).await;
+    }
+    for _ in 0..IDLE_WAITS_MAX {
+        if engine.vnode(vgroup)?.await_relation(relation, from).await? {
+            break;
+        }
+    }
+    Ok(())
 }

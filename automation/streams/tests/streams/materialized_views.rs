@@ -143,3 +143,28 @@ async fn taking_a_column_from_a_normal_table_names_the_views_that_fail() {
     let note = f.note("ALTER TABLE docks RENAME COLUMN bikes TO parked").await.unwrap();
     assert!(note.contains("read bikes") && note.ends_with("d.peak"), "{note}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_to_another_table_neither_wakes_a_view_nor_makes_it_lag() {
+    use futures::FutureExt as _;
+
+    let f = Fixture::new().await;
+    f.sql("CREATE TABLE other (ts TIMESTAMP, v INT)").await;
+    f.sql("CREATE MATERIALIZED VIEW sums AS SELECT _wstart, SUM(v) AS v FROM s INTERVAL(1h) WITH NO DATA")
+        .await;
+    f.run_streams().await;
+    let stream = f.engine.mnode().streams().await.unwrap().remove(0);
+    let vnodes = Vec::from_iter(
+        stream.progress.offsets.iter().map(|(id, from)| (f.engine.vnode(*id).unwrap(), *from)),
+    );
+    let waits = vnodes.iter().map(|(vnode, from)| vnode.await_relation(stream.source_uid, *from));
+    let mut woken = futures::future::select_all(waits);
+    let lag = "SELECT `lag` FROM information_schema.ins_streams";
+
+    assert!((&mut woken).now_or_never().is_none());
+    f.sql("INSERT INTO other VALUES (NOW, 1)").await;
+    assert!(!matches!(woken.now_or_never(), Some((Ok(true), ..))));
+    assert_eq!(f.sql(lag).await, ["0"]);
+    f.sql("INSERT INTO a USING s TAGS (1) VALUES (NOW, 1)").await;
+    assert_ne!(f.sql(lag).await, ["0"]);
+}

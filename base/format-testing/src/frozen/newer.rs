@@ -5,12 +5,15 @@ use model::Feature;
 /// The variants that were appended to a postcard enum, and the optional fields that were added to a JSON object, as
 /// `Type::Name`. Each has the feature that its sender asks for.
 pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
+    ("Call::AwaitRelation", Some(Feature::RelationWaits)),
+    ("Call::RelationLag", Some(Feature::RelationWaits)),
     ("Call::CommitUnsynced", Some(Feature::DeferredSync)),
     ("Call::DeleteUnsynced", Some(Feature::DeferredSync)),
     ("Call::Sync", Some(Feature::DeferredSync)),
     ("Call::ChangeUnsynced", Some(Feature::DeferredSync)),
     ("Open::UnsyncedWrites", Some(Feature::DeferredSync)),
     ("MetadataChange::SavedCopies", Some(Feature::SavedCopies)),
+    ("Listing::zone", Some(Feature::BackupZone)),
 ];
 
 /// The released variants that hold a Protocol Buffers message. Only their numbers are frozen here, because the schema of

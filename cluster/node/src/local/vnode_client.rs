@@ -336,6 +336,14 @@ impl VnodeClient for LocalVnode {
         self.0.await_changes(from)
     }
 
+    fn await_relation(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<bool>> {
+        self.0.await_relation(relation, from)
+    }
+
+    fn relation_lag(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<u64>> {
+        self.0.relation_lag(relation, from)
+    }
+
     fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>> {
         self.0.change_lag(from)
     }

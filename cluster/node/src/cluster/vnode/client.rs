@@ -456,6 +456,20 @@ impl VnodeClient for ClusterVnode {
         })
     }
 
+    fn await_relation(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.await_relation(relation, from).await };
+            self.on_leader(|| Ok(Call::AwaitRelation(relation, from)), local).await
+        })
+    }
+
+    fn relation_lag(&self, relation: TableUid, from: Version) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            let local = |vnode: Arc<LocalVnode>| async move { vnode.relation_lag(relation, from).await };
+            self.report(self.on_leader(|| Ok(Call::RelationLag(relation, from)), local)).await
+        })
+    }
+
     fn change_lag(&self, from: Version) -> BoxFuture<'_, Result<u64>> {
         Box::pin(async move {
             let local = |vnode: Arc<LocalVnode>| async move { vnode.change_lag(from).await };

@@ -99,6 +99,8 @@ pub(super) enum Call {
     DeleteUnsynced(ChangeAttempt, DeleteRequest),
     /// As `Commit`, with `Ack::Applied`.
     CommitUnsynced(Vec<CommitRequest>),
+    AwaitRelation(TableUid, Version),
+    RelationLag(TableUid, Version),
 }
 
 /// The first message of a stream, sent with its vgroup.

@@ -114,6 +114,8 @@ impl PeerHandler for VnodeService {
                 Call::LogEnd => encode(&vnode.log_end().await?),
                 Call::ReadChanges(request) => encode(&vnode.read_changes(request).await?),
                 Call::AwaitChanges(from) => encode(&vnode.await_changes(from).await?),
+                Call::AwaitRelation(relation, from) => encode(&vnode.await_relation(relation, from).await?),
+                Call::RelationLag(relation, from) => encode(&vnode.relation_lag(relation, from).await?),
                 Call::ChangeLag(from) => encode(&vnode.change_lag(from).await?),
                 Call::Retention(request) => encode(&vnode.retention(request).await?),
                 Call::Fence(fence) => encode(&vnode.fence(fence).await?),
