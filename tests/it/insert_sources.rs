@@ -52,17 +52,17 @@ fn assert_fails(server: &Server, sql: &str, parts: &[&str]) {
 }
 
 #[test]
-fn a_query_is_written_by_position_and_cast() {
+fn a_query_is_written_by_position_and_converted() {
     let server = server();
     server.sql(
         "CREATE DATABASE n KEEP 36500 PRECISION 'us';
-         CREATE TABLE n.u (ts TIMESTAMP, a TINYINT, b VARCHAR(2), c DOUBLE, e DECIMAL(6,2), f VARBINARY(64));
-         INSERT INTO d.t VALUES (1700000000000, 300, '12.5 kg') (1700000000001, NULL, NULL)",
+         CREATE TABLE n.u (ts TIMESTAMP, a TINYINT, b VARCHAR(4), c DOUBLE, e DECIMAL(6,2), f VARBINARY(64));
+         INSERT INTO d.t VALUES (1700000000000, 44, '12.5') (1700000000001, NULL, NULL)",
     );
     assert_eq!(affected(&server, "INSERT INTO n.u SELECT ts, i, v, v, i, v FROM d.t"), 2);
     assert_eq!(
         rows(&server, "SELECT CAST(ts AS BIGINT), a, b, c, e, LENGTH(f) FROM n.u"),
-        ["1700000000000000,44,12,12.5,300.00,7", "1700000000001000,,,,,"]
+        ["1700000000000000,44,12.5,12.5,44.00,4", "1700000000001000,,,,,"]
     );
 
     // Columns that are not listed keep their values.
@@ -71,6 +71,37 @@ fn a_query_is_written_by_position_and_cast() {
     assert_eq!(affected(&server, "INSERT INTO n.u SELECT * FROM n.u"), 2);
     assert_eq!(affected(&server, "INSERT INTO d.t SELECT ts, i, v FROM d.s"), 0);
     assert_eq!(affected(&server, "INSERT INTO d.t (ts, i) SELECT 1600000000000, i FROM d.t"), 1);
+}
+
+#[test]
+fn a_result_that_does_not_fit_is_refused() {
+    let server = server();
+    server.sql(
+        "CREATE DATABASE n KEEP 36500 PRECISION 'ns';
+         CREATE TABLE n.u (ts TIMESTAMP, i INT, v VARCHAR(8), b VARBINARY(8), t TIMESTAMP);
+         INSERT INTO d.t VALUES (1700000000000, 0, '7') (1700000000001, 3, 'Hamburg-Altona')",
+    );
+    for (column, value, part) in [
+        ("i", "i * 1000000000", "'3000000000' does not fit i INT"),
+        ("i", "v", "'Hamburg-Altona' does not fit i INT"),
+        ("v", "v", "v VARCHAR(8) length=14"),
+        ("v", "i * 1000000000", "10 bytes do not fit VARCHAR(8)"),
+        ("b", "v", "b VARBINARY(8) length=14"),
+        ("t", "v", "invalid timestamp"),
+        ("t", "CAST(i * 10000000000000 AS TIMESTAMP)", "out of range"),
+    ] {
+        assert_fails(
+            &server,
+            &format!("INSERT INTO n.u (ts, {column}) SELECT ts, {value} FROM d.t"),
+            &[part, "row=2"],
+        );
+    }
+    assert_fails(&server, "INSERT INTO d.s (tbname, ts, site) SELECT i, ts, v FROM d.t", &["site", "row=2"]);
+    assert!(rows(&server, "SELECT * FROM n.u").is_empty());
+
+    // Fractions are rounded, as in VALUES.
+    server.sql("INSERT INTO n.u (ts, i) SELECT ts, i - 0.5 FROM d.t");
+    assert_eq!(rows(&server, "SELECT i FROM n.u"), ["-1", "3"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `INSERT .. SELECT`: runs the query, casts its result, and binds it to an INSERT template chunk by chunk.
+//! `INSERT .. SELECT`: runs the query, converts its result, and binds it to an INSERT template chunk by chunk.
 //!
 //! Each scan takes its snapshot when it starts, which can be after the query's first rows. A query that reads the target
 //! therefore runs to its end, into a temporary file, before anything is written.
@@ -8,13 +8,14 @@ mod repeats;
 mod spool;
 mod syntax;
 
+use arrow::array::ArrayRef;
 use arrow::compute::concat_batches;
 use arrow::record_batch::RecordBatch;
 use futures::future::BoxFuture;
 use model::{Code, ColumnId, DataType, Error, Result, TableKind, VARCHAR_BYTES_MAX};
 use proto::size::batch_bytes;
 use query::ast::{ObjectName, Query, Statement};
-use query::binding::{Binding, ParameterInfo, Role};
+use query::binding::{Binding, ParameterInfo, ResultTarget, Role, UnfitResult};
 use query::function::ColumnCast;
 use query::insert::{InsertCatalog, InsertContext, InsertTemplate, TargetKind};
 use query::literal::{Leniency, Warnings};
@@ -47,10 +48,17 @@ pub(super) struct BoundSelect {
 struct Target {
     template: InsertTemplate,
     /// One for each column of the query.
-    casts: Vec<ColumnCast>,
+    columns: Vec<TargetColumn>,
     composite_key: Option<ColumnId>,
     /// The warnings that follow from the column types alone.
     warnings: Warnings,
+}
+
+/// Where the values of one column of the query go.
+struct TargetColumn {
+    cast: ColumnCast,
+    info: ParameterInfo,
+    data_type: DataType,
 }
 
 impl Engine {
@@ -86,8 +94,8 @@ impl Engine {
             };
             let (parameters, template, composite_key) =
                 self.with_insert_catalog(session, cx, bind, |_| Vec::new()).await?;
-            let casts = columns.iter().zip(&parameters).map(|(from, to)| column_cast(from, to, cx));
-            let casts = casts.collect::<Result<_>>()?;
+            let targets = columns.iter().zip(&parameters).map(|(from, to)| TargetColumn::new(from, to, cx));
+            let targets = targets.collect::<Result<_>>()?;
             let mut warnings = Warnings::default();
             if cx.is_standard()
                 && columns.iter().zip(&parameters).any(|(from, to)| reads_text_column(from, to))
@@ -97,7 +105,8 @@ impl Engine {
             if cx.is_standard() && columns.iter().zip(&parameters).any(|(from, to)| reads_ticks(from, to)) {
                 warnings.insert(Leniency::TimeAsNumber);
             }
-            Ok(BoundSelect { query, columns, target: Target { template, casts, composite_key, warnings } })
+            let target = Target { template, columns: targets, composite_key, warnings };
+            Ok(BoundSelect { query, columns, target })
         })
     }
 
@@ -171,23 +180,39 @@ fn share_rows(left: &Found, right: &Found) -> bool {
     }
 }
 
-fn column_cast(from: &OutputColumn, to: &ParameterInfo, cx: &StatementContext) -> Result<ColumnCast> {
-    let data_type = match to.role {
-        // Longer than any valid name, so that a name is refused instead of cut.
-        Role::TableName => DataType::Varchar(u16::MAX),
-        _ => to.data_type.ok_or_else(|| Error::internal("a column of an INSERT has no type"))?,
-    };
-    let (source, target) = ((from.data_type, from.precision), (data_type, to.precision));
-    let cast = if cx.is_standard() && reads_ticks(from, to) {
-        ColumnCast::new(source, (DataType::BigInt, from.precision), cx.zone)
-    } else if cx.is_standard() && to.role != Role::TableName {
-        ColumnCast::standard(source, from.sql_type(), target, cx.zone)
-    } else {
-        ColumnCast::new(source, target, cx.zone)
-    };
-    cast.map_err(|error| {
-        error.about(format_args!("cannot write {} {} to {} {data_type}", from.name, from.data_type, to.name))
-    })
+impl TargetColumn {
+    fn new(from: &OutputColumn, to: &ParameterInfo, cx: &StatementContext) -> Result<Self> {
+        let data_type = match to.role {
+            // Longer than any valid name, so that INSERT says what is wrong with a name.
+            Role::TableName => DataType::Varchar(u16::MAX),
+            _ => to.data_type.ok_or_else(|| Error::internal("a column of an INSERT has no type"))?,
+        };
+        let (source, target) = ((from.data_type, from.precision), (data_type, to.precision));
+        let cast = if cx.is_standard() && to.role != Role::TableName && !reads_ticks(from, to) {
+            ColumnCast::standard(source, from.sql_type(), target, cx.zone)
+        } else {
+            ColumnCast::new(source, target, cx.zone)
+        };
+        let cast = cast.map_err(|error| {
+            error.about(format_args!(
+                "cannot write {} {} to {} {data_type}",
+                from.name, from.data_type, to.name
+            ))
+        })?;
+        Ok(Self { cast, info: to.clone(), data_type })
+    }
+
+    /// The values to bind. `rows_before` have been read before them.
+    fn convert(&self, values: &ArrayRef, cx: &StatementContext, rows_before: usize) -> Result<ArrayRef> {
+        let (values, ParameterInfo { role, name, precision, .. }) = (self.cast.apply(values)?, &self.info);
+        // Standard mode has the same rules for parameters as for literals. The dialect's parameters are stricter.
+        if cx.is_standard() && *role != Role::TableName {
+            return Ok(values);
+        }
+        ResultTarget { name, data_type: self.data_type, precision: *precision, zone: cx.zone }
+            .convert(&values)
+            .map_err(|UnfitResult { row, error }| error.about(format_args!("row={}", rows_before + row + 1)))
+    }
 }
 
 /// Whether a timestamp is stored in a number. A parameter cannot be, because its unit is the client's choice.
@@ -285,16 +310,13 @@ impl ChunkWriter<'_> {
 
     async fn write(&mut self, chunk: RecordBatch) -> Result<()> {
         self.session.check_open()?;
-        let Target { template, casts, .. } = &self.target;
+        let Target { template, columns, .. } = &self.target;
+        let Self { engine, session, cx, rows_read, .. } = *self;
         let arrays = run_planning(batch_bytes(&chunk), || {
-            casts
-                .iter()
-                .zip(chunk.columns())
-                .map(|(cast, array)| cast.apply(array))
-                .collect::<Result<Vec<_>>>()
+            let pairs = columns.iter().zip(chunk.columns());
+            pairs.map(|(column, values)| column.convert(values, cx, rows_read)).collect::<Result<Vec<_>>>()
         });
         let binding = Binding::new(arrays?)?;
-        let Self { engine, session, cx, .. } = *self;
         for part in chunks(template, &binding) {
             let (rows, bytes) = (part.rows(), template.planning_bytes(&part));
             let _memory = engine.reserve_request(bytes).await?;

@@ -1,4 +1,4 @@
-//! CAST of whole arrays, for query results that are written to a table.
+//! Prepares query results for a table. INSERT then converts and checks each value.
 
 use std::sync::Arc;
 
@@ -11,13 +11,14 @@ use model::{DataType, Error, Precision, Result, Zone};
 use sql::binding::SqlType;
 
 use super::cast;
+use super::coerce::finer;
 use super::conversion::{Conversion, Target};
 use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed, evaluate, physical_expr};
 
 const INPUT: &str = "value";
 
-/// Converts arrays of one SQL type to another, as CAST does.
+/// The part of a conversion that needs the types of the query.
 #[derive(Debug)]
 pub struct ColumnCast {
     input_type: Arrow,
@@ -26,26 +27,32 @@ pub struct ColumnCast {
 }
 
 impl ColumnCast {
-    /// Each type comes with the precision of its timestamps. CAST cannot produce JSON or GEOMETRY, so text for those
-    /// types is left as it is, for INSERT to parse.
+    /// Each type comes with the precision of its timestamps. A timestamp loses the digits that its column lacks, as a literal
+    /// does, and gives its ticks to a column of another type.
     ///
     /// # Errors
     /// If there is no cast between the types.
     pub fn new(from: (DataType, Precision), to: (DataType, Precision), zone: Zone) -> Result<Self> {
         let value = Typed::column(Column::new_unqualified(INPUT), Ty::of(from.0, from.1));
         let input_type = value.ty.arrow();
-        let converted = match (from.0, to.0) {
+        match (from.0, to.0) {
             (DataType::Json, DataType::Json)
             | (DataType::Geometry(_), DataType::Geometry(_))
             | (DataType::Varbinary(_) | DataType::Blob, DataType::Varbinary(_))
-            | (DataType::Varchar(_) | DataType::NChar(_), DataType::Json | DataType::Geometry(_)) => value,
-            _ => cast::explicit(value, Ty::of(to.0, to.1), zone)?,
+            | (DataType::Varchar(_) | DataType::NChar(_), DataType::Json | DataType::Geometry(_)) => {}
+            _ => drop(cast::explicit(value.clone(), Ty::of(to.0, to.1), zone)?),
+        }
+        let converted = match (from.0, to.0) {
+            // INSERT refuses a time that a finer precision cannot hold, where CAST clamps it.
+            (DataType::Timestamp, DataType::Timestamp) if finer(from.1, to.1) == to.1 => value,
+            (DataType::Timestamp, DataType::Timestamp) => cast::rescaled(value, to.1)?,
+            (DataType::Timestamp, _) => cast::ticks(value)?,
+            _ => value,
         };
         Self::of_expr(input_type, &converted.expr)
     }
 
-    /// For standard mode, where INSERT converts and checks each value. This only does what needs the query's types: it prints
-    /// times for a text column, and gives timestamps the precision of theirs. `sql_type` is that of the source.
+    /// For standard mode, which prints times for a text column. `sql_type` is that of the source.
     ///
     /// # Errors
     /// If the conversion cannot be planned.
@@ -83,7 +90,7 @@ impl ColumnCast {
     /// Converts one array.
     ///
     /// # Errors
-    /// If a value overflows a DECIMAL.
+    /// If a time cannot be printed.
     pub fn apply(&self, array: &ArrayRef) -> Result<ArrayRef> {
         // Unpacks a dictionary.
         let array = arrow::compute::cast(array, &self.input_type).map_err(Error::internal)?;

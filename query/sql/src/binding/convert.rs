@@ -19,7 +19,11 @@ pub(super) enum Converted<'a> {
 
 impl Converted<'_> {
     #[inline]
-    fn append_to(self, builder: &mut ColumnBuilder, literals: &LiteralContext) -> Result<(), Misfit> {
+    pub(super) fn append_to(
+        self,
+        builder: &mut ColumnBuilder,
+        literals: &LiteralContext,
+    ) -> Result<(), Misfit> {
         match self {
             Self::Value(value) => builder.append_value(&value).ok_or(Misfit::Symbol),
             Self::Text(text) => builder.append(Raw::Quoted(&text), literals),

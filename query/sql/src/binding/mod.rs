@@ -5,6 +5,7 @@ mod assign;
 mod convert;
 mod hashes;
 mod input;
+mod results;
 mod scalar;
 mod sql_type;
 
@@ -18,6 +19,7 @@ pub(crate) use argument::{exact_decimal, misplaced_list};
 pub use assign::{float_text, without_excess_blanks};
 pub(crate) use convert::{append, append_literal, literal_value, tag_value};
 pub use input::expand_compact_time;
+pub use results::{ResultTarget, UnfitResult};
 pub(crate) use scalar::{Reader, Scalar, reader};
 pub(crate) use sql_type::TypeName;
 pub use sql_type::{ParameterType, SqlType};
