@@ -10,7 +10,7 @@ use model::{Code, Error, Result, Value};
 use sha2::{Digest as _, Sha256};
 
 use super::syntax::is_pseudo;
-use super::value::cell;
+use super::value::{cell, cell_array, value_at};
 use super::{FittedPlan, Partitioning, TagSource};
 use crate::ast::Expr;
 
@@ -67,7 +67,7 @@ impl FittedPlan {
     /// The child that `row` belongs to.
     ///
     /// # Errors
-    /// `ValueTooLong` if a value does not fit its tag, and `TagsTooLong`.
+    /// If a value does not fit its tag, or the tags are too long together.
     pub fn child(&self, batch: &RecordBatch, row: usize) -> Result<Child> {
         let (start, hash) = (self.identity_start(batch)?, self.hash(batch, row)?);
         let mut tags = Vec::with_capacity(self.tags.len());
@@ -75,7 +75,9 @@ impl FittedPlan {
             let value = match source {
                 TagSource::Null => Value::Null,
                 TagSource::GroupId => Value::UInt(hash.group_id),
-                TagSource::Identity(index) | TagSource::Key(index) => cell(batch, start + index, row)?,
+                TagSource::Identity(index) | TagSource::Key(index) => {
+                    value_at(self.converted(def, &cell_array(batch, start + index, row)?)?.as_ref(), 0)?
+                }
             };
             let fits = match &value {
                 Value::Text(text) => def.data_type.fits(text),

@@ -68,7 +68,7 @@ impl FittedPlan {
     /// The stream's query over the source rows in `range`. `tables` is ignored unless partitions are
     /// [per table](Partitioning::PerTable).
     ///
-    /// The result begins with [`Self::columns`], in the target's types. Text and bytes may exceed the target's lengths.
+    /// The result begins with [`Self::columns`], which [`Self::converted`] gives the target's types.
     /// The rows of a partition are adjacent and ascend by time.
     #[must_use]
     pub fn query(&self, tables: Option<&[String]>, range: TimeRange) -> Query {

@@ -8,7 +8,7 @@ use super::target::storable;
 
 impl StreamPlan {
     /// The columns of `target` that must change their type, because the source's columns `changed` do. This is the plan
-    /// after that change. A column whose results were converted by a CAST before stays as it is.
+    /// after that change. A column whose results were converted before stays as it is.
     ///
     /// # Errors
     /// If the stream could not go on with this target.

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::sync::Arc;
 
+use arrow::array::ArrayRef;
 use compute::function::ColumnCast;
 use model::limits::{check_columns, check_tags};
 use model::{Code, ColumnDef, DataType, Error, Precision, Result, TableSchema, Value, Zone};
 use sql::ast::Expr;
+use sql::binding::ResultTarget;
 
 use super::outputs::{JSON_TEXT, KeyPart, Output};
 use super::{FittedPlan, StreamPlan, TagSource};
@@ -255,12 +258,29 @@ impl StreamPlan {
     }
 }
 
+impl FittedPlan {
+    /// Results in the type of their column or tag `to`, converted as by `VALUES`. Text and bytes may be too long for it.
+    ///
+    /// # Errors
+    /// If a number does not fit.
+    pub fn converted(&self, to: &ColumnDef, values: &ArrayRef) -> Result<ArrayRef> {
+        if to.data_type.is_string() {
+            return Ok(Arc::clone(values));
+        }
+        // No text becomes a time, so the zone has no effect.
+        ResultTarget { name: &to.name, data_type: to.data_type, precision: self.precision, zone: Zone::UTC }
+            .convert(values)
+            .map_err(|unfit| unfit.error)
+    }
+}
+
 /// Whether a tag of this name is meant for the hash of the partition keys.
 pub(super) fn is_group_id(name: &str) -> bool {
     name.trim_end_matches('_') == GROUP_ID
 }
 
-/// The expression for `output` in the type of `to`. Text and bytes are never cut.
+/// The expression for `output`. It casts only where every value fits. [`FittedPlan::converted`] does the rest, so that one
+/// result can be refused. Text and bytes are never cut.
 fn convert(output: &Output, to: &ColumnDef, precision: Precision) -> Result<Expr> {
     let (from, expr) = (output.data_type, output.expr.clone());
     if needs_no_cast(from, to.data_type) {
@@ -270,6 +290,9 @@ fn convert(output: &Output, to: &ColumnDef, precision: Precision) -> Result<Expr
     let data_type = if to.data_type.is_string() { DataType::Varchar(0) } else { to.data_type };
     let is_number = from.is_numeric() || matches!(from, DataType::Bool | DataType::Timestamp);
     let has_cast = is_number && ColumnCast::new((from, precision), (data_type, precision), Zone::UTC).is_ok();
+    if has_cast && !data_type.is_string() && !from.converts_to(data_type) {
+        return Ok(expr);
+    }
     if has_cast || (expr == Expr::Literal(Value::Null) && data_type != DataType::Json) {
         return Ok(Expr::Cast { expr: Box::new(expr), data_type });
     }

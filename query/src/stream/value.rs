@@ -1,6 +1,6 @@
 //! Single values of query results.
 
-use arrow::array::Array;
+use arrow::array::{Array, ArrayRef};
 use arrow::record_batch::RecordBatch;
 use compute::error::from_datafusion;
 use datafusion::common::ScalarValue;
@@ -55,6 +55,13 @@ pub(super) fn cell(batch: &RecordBatch, column: usize, row: usize) -> Result<Val
     let array =
         array.ok_or_else(|| Error::internal(format_args!("missing result column: column={column}")))?;
     value_at(array.as_ref(), row)
+}
+
+/// The same as an array of one value.
+pub(super) fn cell_array(batch: &RecordBatch, column: usize, row: usize) -> Result<ArrayRef> {
+    let array = batch.columns().get(column).filter(|array| row < array.len());
+    let missing = || Error::internal(format_args!("missing result cell: column={column} row={row}"));
+    Ok(array.ok_or_else(missing)?.slice(row, 1))
 }
 
 /// A cell that holds a timestamp or a count.

@@ -1,5 +1,6 @@
 //! Which queries a stream accepts, and the columns, tags and child tables of its target.
 
+use arrow::record_batch::RecordBatch;
 use model::{Code, DataType, Precision, Result, TableSchema, Value};
 use query::ast::{Statement, first_schema};
 use query::parser::parse_create_stream;
@@ -224,9 +225,31 @@ fn results_are_mapped_and_converted_to_an_existing_target() {
     let sql = "INTO out (z, t, x) TAGS (g) AS SELECT SUM(v) * 10, _wstart, COUNT(*) FROM s PARTITION BY g INTERVAL(1m)";
     let plan = analyzed(&store, sql).unwrap().fit(&target, Precision::Ms).unwrap();
     assert!(plan.columns().iter().map(|column| &column.name).eq(["t", "x", "z"]));
-    let found = rows(&store.answer(plan.query(None, TimeRange::ALL)).unwrap());
-    assert_eq!(found[0][..3], [Value::Timestamp(0), Value::Float(3.0), Value::Text("60".into())]);
+    let batch = first_results(&store, &plan);
+    let found = plan.columns().iter().zip(batch.columns());
+    let found = Vec::from_iter(
+        found.map(|(def, values)| value_at(&plan.converted(def, values).unwrap(), 0).unwrap()),
+    );
+    assert_eq!(found, [Value::Timestamp(0), Value::Float(3.0), Value::Text("60".into())]);
     assert_eq!(children(&store, &plan)[0].tags, [Value::Null, Value::Int(1)]);
+}
+
+fn first_results(store: &Store, plan: &FittedPlan) -> RecordBatch {
+    let batches = store.answer(plan.query(None, TimeRange::ALL)).unwrap().batches;
+    batches.into_iter().find(|batch| batch.num_rows() > 0).unwrap()
+}
+
+#[test]
+fn a_key_that_does_not_fit_its_tag_is_an_error() {
+    let store = store();
+    for (factor, expected) in [(100, Ok(vec![Value::Int(100)])), (300, Err(Code::WrongValueType))] {
+        let sql = format!(
+            "INTO out TAGS (k TINYINT) AS SELECT MAX(v) FROM s PARTITION BY g * {factor} AS k INTERVAL(1m)"
+        );
+        let plan = fitted(&store, &sql).unwrap();
+        let child = plan.child(&first_results(&store, &plan), 0);
+        assert_eq!(child.map(|child| child.tags).map_err(|error| error.code()), expected);
+    }
 }
 
 #[test]

@@ -128,6 +128,22 @@ async fn skipped_results_are_written_after_the_target_is_widened() {
 }
 
 #[tokio::test]
+async fn a_number_that_does_not_fit_the_target_is_skipped_and_reported() {
+    let (_server, db) = prepared().await;
+    let setup = [
+        "CREATE STABLE r (ts TIMESTAMP, total INT, mean INT) TAGS (g INT)",
+        &format!(
+            "CREATE STREAM s {EVERY_CHANGE} INTO r AS SELECT _wstart, SUM(v), AVG(v) FROM a INTERVAL(1s)"
+        ),
+        "INSERT INTO a VALUES (1, 1500000000) (2, 1500000000) (1001, 2) (1002, 3)",
+    ];
+    run(&db, &setup).await;
+    assert_eq!(sorted_rows(&db, "SELECT total, mean FROM r").await, ["5,3"]);
+    assert!(last_error(&db, "s").await.contains("'3000000000' does not fit total INT"));
+    assert!(number(&db, "SELECT skipped_results FROM information_schema.ins_streams").await > 0);
+}
+
+#[tokio::test]
 async fn a_table_with_the_name_of_a_child_is_reported_and_left_alone() {
     let (_server, db) = prepared().await;
     let create = "CREATE STREAM s INTO r AS SELECT ts, v, tbname AS part FROM m PARTITION BY tbname";

@@ -36,9 +36,10 @@ impl<'a> Gathered<'a> {
     pub fn skip_unstorable(&mut self, batch: &RecordBatch) -> Option<(Error, usize)> {
         let (mut refusal, all) = (None, self.selected.len());
         for (column, values) in self.plan.columns().iter().zip(batch.columns()) {
-            if check(column, values).is_err() {
+            let storable = |values: &ArrayRef| check(column, self.plan.converted(column, values)?.as_ref());
+            if storable(values).is_err() {
                 self.selected.retain(|&(row, _)| {
-                    check(column, &values.slice(row, 1)).map_err(|error| refusal = Some(error)).is_ok()
+                    storable(&values.slice(row, 1)).map_err(|error| refusal = Some(error)).is_ok()
                 });
             }
         }
@@ -55,7 +56,7 @@ impl<'a> Gathered<'a> {
         for ((column, values), chunks) in
             self.plan.columns().iter().zip(batch.columns()).zip(&mut self.chunks)
         {
-            let values = take(values, &rows, None).map_err(Error::internal)?;
+            let values = self.plan.converted(column, &take(values, &rows, None).map_err(Error::internal)?)?;
             chunks.push(
                 cast(&values, &column.data_type.arrow(self.plan.precision())).map_err(Error::internal)?,
             );
