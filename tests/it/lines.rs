@@ -2,7 +2,7 @@
 
 use client::{Code, Connection, Error, TimeUnit};
 
-use crate::support::{Server, connect, query};
+use crate::support::{Server, connect, query, wait_for};
 
 async fn write(connection: &Connection, lines: &str) -> Result<u64, Error> {
     connection.write_lines(lines, TimeUnit::Millisecond).await
@@ -74,6 +74,20 @@ async fn lines_bring_their_schema_along() {
     // Without a time it is the server's.
     connection.write_lines("bare ok=false", TimeUnit::Nanosecond).await.expect("written");
     assert_eq!(query(&connection, "SELECT * FROM bare WHERE _ts > NOW - 1h").await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_a_point_in_the_same_tick_replaces_is_logged() {
+    let server = Server::start();
+    let connection = connect(&server).await;
+    query(&connection, "CREATE DATABASE d KEEP 36500").await;
+    query(&connection, "USE d").await;
+    let lines = "m v=\"first\" 1700000000000000\nm v=\"second\" 1700000000000250";
+    connection.write_lines(lines, TimeUnit::Microsecond).await.expect("written");
+    assert_eq!(texts(&connection, "SELECT v FROM m").await, ["second"]);
+    wait_for("the entry", async || query(&connection, "SHOW REJECTED VALUES").await.len() == 1).await;
+    let entry = server.sql("SHOW REJECTED VALUES");
+    assert!(entry.contains(",v,first,") && entry.contains("a later point in the same ms"), "{entry}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,7 @@ use super::chunk::{Chunk, ChunkContext, GENERATED_TICK, Series, SeriesTable, Unc
 use super::measurement::Measurement;
 use super::point::PointError;
 use super::rejections::Rejections;
+use super::replaced::Replaced;
 use super::rows::{Cells, Row, RowValues, fixed_array};
 use super::series::name_taken;
 
@@ -27,6 +28,8 @@ pub struct ChunkPlan {
     pub parts: Vec<VgroupPart>,
     /// The points that are not written.
     pub rejections: Rejections,
+    /// The values of written points that later points in the same tick replace.
+    pub replaced: Replaced,
     /// The tables that get rows with generated timestamps, and how many.
     pub generated: Vec<(String, usize)>,
     /// The numbers of the points to decode again once the parts are written. One of them has a tag that its table is created
@@ -69,7 +72,7 @@ impl Chunk {
         // By vgroup, round and layout. The rows of round 0 have their final timestamps.
         let mut blocks: HashMap<(usize, u32, usize), BlockRows> =
             HashMap::with_capacity(self.measurements.len());
-        let mut generated = Vec::new();
+        let (mut generated, mut replaced) = (Vec::new(), Replaced::default());
         for rows in self.rows.chunk_by(|a, b| (a.owner, a.tick) == (b.owner, b.tick)) {
             let [earlier @ .., last] = rows else { continue };
             let Table { measurement, target } = &tables[last.owner];
@@ -78,6 +81,10 @@ impl Chunk {
                 add_generated(&self.context, &self.received_ticks, target, rows, &mut blocks);
                 generated.push((target.table.name.clone(), rows.len()));
                 continue;
+            }
+            if !earlier.is_empty() {
+                let needed = &self.measurements[*measurement].needed;
+                replaced.add(rows, &self.remainders, &self.cells, needed, database.options.precision);
             }
             let mut push = |values: RowValues| {
                 blocks.entry((target.vgroup_index, 0, values.layout)).or_default().push(
@@ -104,7 +111,7 @@ impl Chunk {
             part.blocks.push(rows.finish(stable, cells, layout, database.options.precision)?);
         }
         parts.retain(|part| !part.blocks.is_empty());
-        Ok(ChunkPlan { parts, rejections: self.rejections, generated, deferred, new_tables })
+        Ok(ChunkPlan { parts, rejections: self.rejections, replaced, generated, deferred, new_tables })
     }
 
     fn new_tables(&self) -> Vec<NewTable> {

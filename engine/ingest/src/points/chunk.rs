@@ -13,6 +13,7 @@ use super::changed_tags::MissingTags;
 use super::measurement::{Measurement, duplicate};
 use super::point::{Field, PointError, PointResult};
 use super::rejections::Rejections;
+use super::replaced::Remainders;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
 use crate::identity::{Choice, twins};
@@ -129,6 +130,7 @@ pub struct Chunk {
     pub(super) series: Vec<Series>,
     pub(super) rows: Vec<Row>,
     pub(super) cells: Cells,
+    pub(super) remainders: Remainders,
     pub(super) rejections: Rejections,
     /// Values of accepted points that are not stored as they were sent.
     notes: Vec<PointError>,
@@ -372,7 +374,9 @@ impl Chunk {
         measurement.note_missing_markers(fields, &mut self.notes);
         if let Some(values) = measurement.push_row(layout, fields, &mut self.cells).map_err(at_time)? {
             self.is_server_timed |= time_ns.is_none();
-            if time_ns.is_none() && self.received_ns.is_some() {
+            if let Some(time_ns) = time_ns {
+                self.remainders.note(self.points, time_ns, tick, self.context.database.options.precision);
+            } else if self.received_ns.is_some() {
                 self.received_ticks.insert(self.points, tick);
             }
             let tick = if time_ns.is_none() && self.generates_times { GENERATED_TICK } else { tick };
@@ -503,6 +507,7 @@ impl Chunk {
             series: Vec::new(),
             rows: Vec::new(),
             cells: Cells::default(),
+            remainders: Remainders::default(),
             rejections: Rejections::default(),
             notes: Vec::new(),
             missing_tags: BTreeMap::new(),
@@ -564,6 +569,7 @@ impl Chunk {
         self.before = Lengths::default();
         self.restart_point();
         (self.cells, self.rejections, self.bytes) = (Cells::default(), Rejections::default(), 0);
+        self.remainders = Remainders::default();
         self.unconfirmed.clear();
         self.unconfirmed_addresses.clear();
         self.measurements.iter_mut().for_each(Measurement::forget_layout);

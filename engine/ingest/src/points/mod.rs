@@ -12,6 +12,7 @@ mod decode;
 mod measurement;
 mod point;
 mod rejections;
+mod replaced;
 mod rows;
 mod series;
 
@@ -24,6 +25,7 @@ pub use decode::{
 };
 pub use point::{Field, PointError, PointResult};
 pub use rejections::Rejections;
+pub use replaced::Replaced;
 pub use series::{is_series_name, series_table_name};
 
 pub use crate::identity::imported_table_name;

@@ -148,12 +148,34 @@ impl Cells {
         &self.heap[self.ranges[self.cells[cell] as usize].clone()]
     }
 
+    /// The position of each column that a row supplies, and its cell.
+    pub fn of_row(&self, values: RowValues) -> impl Iterator<Item = (usize, usize)> {
+        self.layouts[values.layout].columns.iter().copied().zip(values.first_cell..)
+    }
+
+    /// Whether `cell` has a value that `other`, a cell of the same column, lacks.
+    pub fn is_lost(&self, cell: usize, other: usize, data_type: DataType) -> bool {
+        let differs = match data_type.has_length() {
+            true => self.bytes_at(cell) != self.bytes_at(other),
+            false => self.cells[cell] != self.cells[other],
+        };
+        !self.is_null(cell) && (differs || self.is_null(other))
+    }
+
+    /// A value that is not NULL, for the rejected log.
+    pub fn spelling(&self, cell: usize, data_type: DataType) -> Vec<u8> {
+        match data_type.has_length() {
+            true => self.bytes_at(cell).to_vec(),
+            false => Scalar::bits(data_type, self.cells[cell]).text().into_owned().into_bytes(),
+        }
+    }
+
     /// Merges rows with the same table and timestamp. For each column, the last row that supplies it wins. The result is one
     /// row, or several with different columns if one would exceed the limit of a row.
     pub fn merge(&mut self, rows: &[Row], measurement: usize, schema: &[ColumnDef]) -> Vec<RowValues> {
         let mut winners = BTreeMap::new();
         for Row { values, .. } in rows {
-            winners.extend(self.layouts[values.layout].columns.iter().copied().zip(values.first_cell..));
+            winners.extend(self.of_row(*values));
         }
         let (mut merged, mut part, mut bytes) = (Vec::new(), Vec::new(), size_of::<i64>());
         for (column, cell) in winners {

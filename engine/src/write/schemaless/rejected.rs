@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ingest::RejectedValue;
-use ingest::points::{Decoder, PointError, Rejections, Sender};
+use ingest::points::{Decoder, PointError, Rejections, Replaced, Sender};
 use model::{Code, Error};
 
 use super::request::RejectedPoint;
@@ -57,6 +57,12 @@ impl<'a> PointLog<'a> {
                 self.record(note.offset(), note.table(), note.value());
             }
         }
+    }
+
+    /// Logs values that later points have replaced.
+    pub fn replaced(&mut self, replaced: &Replaced) {
+        self.values(&replaced.values);
+        self.entries += replaced.omitted;
     }
 
     /// Logs how many entries were left out.

@@ -210,6 +210,7 @@ impl<'a> Writer<'a> {
         let layout = Arc::clone(chunk.database());
         let mut plan = self.compute(move || chunk.into_plan()).await??;
         self.reject(plan.rejections).await?;
+        self.log.replaced(&plan.replaced);
         if let Some(chooser) = self.chooser {
             for part in &mut plan.parts {
                 let generated = std::mem::take(&mut part.generated);

@@ -47,6 +47,8 @@ struct Written {
     errors: Vec<Error>,
     /// Each as `key=value: reason`.
     notes: Vec<String>,
+    /// Each as `key=value`.
+    replaced: Vec<String>,
     /// The tags that a point has and its table lacks.
     unset_tags: Vec<String>,
     points: u64,
@@ -147,6 +149,11 @@ impl Database {
         let plan = chunk.into_plan()?;
         assert!(plan.deferred.is_empty(), "only a second series of a new named table waits");
         rejections.merge(plan.rejections, usize::MAX);
+        let replaced = plan.replaced.values.iter().map(PointError::value);
+        written.replaced.extend(replaced.map(|lost| format!("{}={}", lost.key, lost.value.escape_ascii())));
+        written
+            .replaced
+            .extend((plan.replaced.omitted > 0).then(|| format!("{} more", plan.replaced.omitted)));
         for part in plan.parts {
             written.points += part.points.len() as u64;
             for block in part.blocks {

@@ -57,3 +57,35 @@ fn zero_is_1970_only_for_influxdb_and_within_keep() {
         [0, NOW_MS, NOW_MS, NOW_MS]
     );
 }
+
+/// Writes times in microseconds to a database of milliseconds.
+fn write_micros(text: &str) -> Written {
+    let micros = Protocol::Line(LinePrecision::Given(TimeUnit::Microsecond));
+    write_as(micros, text.as_bytes(), usize::MAX).unwrap()
+}
+
+#[test]
+fn each_different_value_that_a_point_in_the_same_tick_replaces_is_reported() {
+    let written = write_micros(
+        "m v=1.5,s=\"a\" 1000\nm v=2,n=-7i8 1250\nm v=3,s=\"a\" 1500\nm v=3,n=1i8 1750\nm v=4 2000",
+    );
+    assert_eq!(written.rows(), ["m|_ts:2|v:4.0", "m|_ts:1|v:3.0|s:a|n:1"]);
+    assert_eq!(written.replaced, ["v=1.5", "v=2", "n=-7"]);
+    assert_eq!((written.points, written.errors.len()), (5, 0));
+    assert_eq!(write_micros("m s=\"a\",v=0 1001\nm s=\"b\",v=\"nan\" 1002").replaced, ["s=a", "v=0"]);
+}
+
+#[test]
+fn an_overwrite_at_the_same_time_and_another_series_are_not_reported() {
+    for text in ["m v=1 1250\nm v=2 1250", "m,t=a v=1 1250\nm,t=b v=2 1500", "m v=1 1250\nm w=2 1500"] {
+        assert_eq!(write_micros(text).replaced, [""; 0], "{text}");
+    }
+    assert_eq!(write_micros("m v=1 1250\nm v=2 1250\nm v=3 1500").replaced, ["v=2"]);
+}
+
+#[test]
+fn replaced_values_beyond_a_limit_are_only_counted() {
+    let lines = Vec::from_iter((1_000..3_000).map(|time| format!("m v={time} {time}")));
+    let replaced = write_micros(&lines.join("\n")).replaced;
+    assert_eq!((replaced.len(), &*replaced[1_000]), (1_001, "998 more"));
+}
