@@ -19,7 +19,7 @@ pub mod stream;
 mod tests;
 pub mod topic;
 
-pub use compute::calendar::zone_text;
+pub use compute::calendar::{WallClock, zone_text};
 pub use compute::error::from_datafusion;
 pub use compute::{expr, float_order, function, memory, operator, source};
 pub use sql::{ast, binding, collisions, insert, lexer, literal, opaque, parser};

@@ -48,14 +48,17 @@ pub fn zone_text(zone: Zone) -> String {
 /// Both conversions are monotonic, and `instant(w) <= t` holds exactly when `w <= reached(t)`. Adjacent ranges of
 /// wall-clock time therefore map to adjacent ranges of instants, whichever times the zone skips or repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WallClock {
+pub enum WallClock {
     /// Ticks ahead of UTC.
     Fixed(i64),
+    /// A zone whose offset can change.
     Named(NamedZone, Precision),
 }
 
 impl WallClock {
-    pub(crate) fn new(zone: Zone, precision: Precision) -> Self {
+    /// The clock of `zone`, in ticks of `precision`.
+    #[must_use]
+    pub fn new(zone: Zone, precision: Precision) -> Self {
         match zone {
             Zone::Fixed(seconds) => Self::Fixed(i64::from(seconds) * precision.ticks_per_second()),
             Zone::Named(zone) => Self::Named(zone, precision),
@@ -76,7 +79,8 @@ impl WallClock {
 
     /// The latest time that the clock has shown up to an instant. It is constant while an hour is repeated.
     #[inline]
-    pub(crate) fn reached(self, ticks: i64) -> i128 {
+    #[must_use]
+    pub fn reached(self, ticks: i64) -> i128 {
         let reading = self.reading(ticks);
         let Self::Named(zone, precision) = self else { return reading };
         let per_second = precision.ticks_per_second();
@@ -87,7 +91,8 @@ impl WallClock {
 
     /// The first instant at which the clock shows `wall` or later, clamped to the range of timestamps.
     #[inline]
-    pub(crate) fn instant(self, wall: i128) -> i64 {
+    #[must_use]
+    pub fn instant(self, wall: i128) -> i64 {
         let (zone, per_second) = match self {
             Self::Fixed(offset) => return within_time(wall.saturating_sub(i128::from(offset))),
             Self::Named(zone, precision) => (zone, precision.ticks_per_second()),

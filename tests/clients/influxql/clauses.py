@@ -4,6 +4,8 @@ InfluxQL defines no order for points of different series at the same time. If a 
 part whose result depends on their order, and its rows of equal time are compared in any order.
 """
 
+import math
+import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from random import Random
@@ -37,6 +39,10 @@ def literal(text: str) -> str:
     return "'" + text.replace("'", "\\'") + "'"
 
 
+def duration(text: str) -> int:
+    return int(text[:-1]) * UNITS[text[-1]]
+
+
 class Clauses:
     """Chooses the measurement, the tags to group by and the time range first: the other parts depend on them."""
 
@@ -48,6 +54,8 @@ class Clauses:
         # Whether the order of rows with the same time is undefined.
         self.is_unordered = False
         self.zone = dataset.zone
+        # That of the latest `window`.
+        self.length = 0
         if self.chance(0.5):
             self.start = dataset.change - random.randint(1, 150) * MINUTE
             self.end = dataset.change + random.randint(1, 150) * MINUTE
@@ -155,11 +163,15 @@ class Clauses:
         return parts and f" WHERE {parts}"
 
     def window(self) -> str:
-        interval = self.pick(self.intervals)
+        interval, offset = self.pick(self.intervals), self.maybe(0.15, self.pick(["1m", "-15m", "7h"]))
+        self.length = duration(interval)
         # Such windows overlap. The judge then moves points between them, or repeats a window, series by series.
-        if self.dataset.splits_windows(int(interval[:-1]) * UNITS[interval[-1]]):
+        if self.dataset.splits_windows(self.length):
             self.zone = "Asia/Kathmandu"
-        return f"time({interval}{self.maybe(0.15, ', ' + self.pick(['1m', '-15m', '7h']))})"
+        # The judge misplaces such a window.
+        if offset and self.dataset.changes_within(self.length, int(math.fmod(duration(offset), self.length))):
+            self.zone = "Asia/Kathmandu"
+        return f"time({interval}{offset and ', ' + offset})"
 
     def fill(self) -> str:
         return self.maybe(0.8, f" fill({self.pick(['null', 'none', 'none', '0', '-1.5', 'previous', 'linear'])})")
@@ -169,10 +181,12 @@ class Clauses:
         parts = ", ".join(filter(None, [window, *tags]))
         return parts and f" GROUP BY {parts}"
 
-    def ending(self, *, offsets: bool = True) -> str:
+    def ending(self, columns: str = "", *, offsets: bool = True) -> str:
         """ORDER BY, the limits and the zone. Grafana's builder has no offsets."""
+        # With a LIMIT, the judge's top and bottom see only the first points, unless they have tags.
+        is_misjudged = re.match(r"(top|bottom)\([^,]+, \d+\)", columns)
         text = self.maybe(0.15, " ORDER BY time DESC")
-        if not self.is_unordered and self.chance(0.2):
+        if not self.is_unordered and not is_misjudged and self.chance(0.2):
             text += f" LIMIT {self.pick([1, 2, 5, 20])}" + self.maybe(0.4 * offsets, f" OFFSET {self.pick([1, 3])}")
         if self.tags and self.chance(0.1):
             text += f" SLIMIT {self.pick([1, 2, 3])}" + self.maybe(0.4 * offsets, " SOFFSET 1")

@@ -70,6 +70,11 @@ class Dataset:
         early, late = self._clocks
         return (late - early) % length != 0 and (early // length + 1) * length < late
 
+    def changes_within(self, length: int, offset: int) -> bool:
+        """Whether the clock changes between a multiple of `length` and the window's start, `offset` away from it."""
+        early, late = self._clocks
+        return (late - min(offset, 0)) // length * length >= early - max(offset, 0)
+
     def load(self, server: Endpoint, *, backwards: bool = False) -> None:
         server.create(POLICY)
         for policy, lines in self.lines.items():

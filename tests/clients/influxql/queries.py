@@ -28,7 +28,7 @@ def builder(c: Clauses, columns: list[str], window: str) -> str:
 
 def builder_without_mathematics(c: Clauses, columns: str, window: str) -> str:
     groups = c.group_by(window) + (c.fill() if window else "")
-    return f"SELECT {columns} FROM {c.source()}{c.where(c.grafana_range())}{groups}{c.ending(offsets=False)}"
+    return f"SELECT {columns} FROM {c.source()}{c.where(c.grafana_range())}{groups}{c.ending(columns, offsets=False)}"
 
 
 def builder_windows(c: Clauses) -> str:
@@ -151,7 +151,7 @@ def selector_with_columns(c: Clauses) -> str:
     call, others = c.pick(calls).format(c.number()), c.pick([quoted(c.tag()), c.field(), f"host, {c.field()}", "*"])
     window = c.maybe(0.4, c.window())
     groups = c.group_by(window) + (" fill(none)" if window else "")
-    return f"SELECT {call}, {others} FROM {c.source()}{c.where(c.time_range())}{groups}{c.ending()}"
+    return f"SELECT {call}, {others} FROM {c.source()}{c.where(c.time_range())}{groups}{c.ending(call)}"
 
 
 def several_measurements(c: Clauses) -> str:
@@ -172,11 +172,17 @@ def subquery_of_points(c: Clauses) -> str:
 
 def subquery_of_windows(c: Clauses) -> str:
     column = c.aggregate(is_compared=True)
-    column = c.transformation(column) if c.chance(0.25) else column
-    where, fill = c.where(c.maybe(0.3, c.time_range())), c.maybe(0.5, f" fill({c.pick(['none', '0', 'previous'])})")
+    is_transformed = c.chance(0.25)
+    column = c.transformation(column) if is_transformed else column
+    # The judge's transformations read nothing before the outer range, and its totals end at a window that starts there.
+    has_range = is_transformed or c.chance(0.4)
+    where = c.where(c.time_range() if has_range else "")
+    fill = c.maybe(0.5, f" fill({c.pick(['none', '0', 'previous'])})")
     inner = f"SELECT {column} AS x FROM {c.source()}{where}{c.group_by(c.window())}{fill}"
+    if has_range:
+        c.start -= 2 * c.length
     # If the outer statement merges filled series, the judge fills each again whenever its turn comes, and repeats rows.
-    return outer(c, inner, has_ties=True, may_merge=fill in ("", " fill(none)"))
+    return outer(c, inner, has_ties=True, may_merge=fill in ("", " fill(none)"), may_total=has_range)
 
 
 def subquery_of_totals(c: Clauses) -> str:
@@ -184,7 +190,7 @@ def subquery_of_totals(c: Clauses) -> str:
     return outer(c, inner, has_ties=True)
 
 
-def outer(c: Clauses, inner: str, *, has_ties: bool, may_merge: bool = True) -> str:
+def outer(c: Clauses, inner: str, *, has_ties: bool, may_merge: bool = True, may_total: bool = True) -> str:
     """Reads the column `x`. `has_ties` if the series of `inner` have rows at the same times."""
     if may_merge and c.tags and c.chance(0.6):
         c.tags = []
@@ -194,7 +200,8 @@ def outer(c: Clauses, inner: str, *, has_ties: bool, may_merge: bool = True) -> 
     if c.chance(0.3):
         c.is_unordered = has_ties
         return f"SELECT {c.pick(['x', '*', 'x * 2 AS y'])} FROM ({inner}){where}{c.group_by()}"
-    name, window = c.pick(AGGREGATES + ([] if has_ties else ["first", "last"])), c.maybe(0.6, c.window())
+    name = c.pick(AGGREGATES + ([] if has_ties else ["first", "last"]))
+    window = c.maybe(0.4 if may_total else 1, c.window())
     # The stddev of one point is NaN, which leaves the judge's sort in disorder.
     if name == "median" and "stddev" in inner:
         name = "mean"

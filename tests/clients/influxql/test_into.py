@@ -98,6 +98,16 @@ def test_points_and_their_types_are_the_judges(pair: Pair, subtests) -> None:
             pair.query(f"SHOW FIELD KEYS FROM {target}; SHOW SERIES FROM {target}")
 
 
+def test_too_many_windows_fail_before_the_first_write(pair: Pair) -> None:
+    """The windows of the first series are more than one write holds."""
+    own, end = pair.tidemark, START // SECOND
+    own.write([f"m,h=a v=1 {end - 50_000}", f"m,h=b v=1 {end - 20_000_000}"], precision="s")
+    text = f"SELECT sum(v) INTO t FROM m WHERE time < {end}s {{}} GROUP BY time(1s), * fill(0)"
+    assert "max-select-buckets" in own.query(text.format("")).error
+    assert own.query("SELECT count(*) FROM t").rows == []
+    assert written(own.query(text.format("AND h = 'a'"))) == 50_000
+
+
 def test_targets(pair: Pair) -> None:
     pair.write(POINTS)
     other = f"{pair.judge.database}_other"

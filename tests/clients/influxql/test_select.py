@@ -1,12 +1,15 @@
 """SELECT where a plain translation to the dialect would be wrong, and what the generator leaves out."""
 
+import itertools
 import json
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 
-from influxql.compare import same
+from influxql.compare import difference, same
 from influxql.dataset import POLICY
 from influxql.endpoint import Endpoint
 from influxql.pair import Pair
@@ -173,22 +176,56 @@ def test_invalid_statements_fail_in_both(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "warning"),
+    ("text", "right"),
     [
-        (f"SELECT sum(x) FROM (SELECT max(v) AS x FROM m GROUP BY time(1m)) WHERE {UNALIGNED}", "a total"),
-        (f"SELECT difference(max(v)) FROM m WHERE time < {T + 240}s GROUP BY time(1m)", "a transformation"),
-        ("SELECT v FROM m OFFSET 1", "OFFSET"),
-        ("SELECT top(v, 1) FROM m LIMIT 1", "top and bottom"),
-        (f"SELECT sum(x) FROM (SELECT max(v) AS x FROM m GROUP BY time(1m)) WHERE {RANGE}", None),
-        (f"SELECT difference(max(v)) FROM m WHERE {RANGE} GROUP BY time(1m)", None),
-        ("SELECT v FROM m LIMIT 2 OFFSET 1", None),
+        (f"SELECT sum(x) FROM (SELECT max(v) AS x FROM m GROUP BY time(1m)) WHERE {UNALIGNED}", [[T + 5, 16]]),
+        (
+            f"SELECT x FROM (SELECT difference(max(v)) AS x FROM m GROUP BY time(1m)) WHERE {LATER}",
+            [[T + 60, 6], [T + 180, -5]],
+        ),
+        (f"SELECT difference(max(v)) FROM m WHERE time < {T + 240}s GROUP BY time(1m)", [[T + 60, 6], [T + 180, -5]]),
+        ("SELECT v FROM m OFFSET 1", [[T + 10, 3], [T + 70, 9], [T + 190, 4]]),
+        ("SELECT top(v, 1) FROM m LIMIT 1", [[T + 70, 9]]),
+        ("SELECT bottom(v, 1) FROM m ORDER BY time DESC LIMIT 1", [[T, 1]]),
     ],
 )
-def test_reproduced_faults_warn(pair: Pair, text: str, warning: str | None) -> None:
+def test_bugs_of_the_judge_are_known_differences(pair: Pair, text: str, right: list[list[int]]) -> None:
     pair.write(POINTS, precision="s")
-    [result] = pair.query(text).body["results"]
-    warnings = [message["text"] for message in result.get("messages", [])]
-    assert [f"1.6, {warning}" in found for found in warnings] == ([True] if warning else [])
+    found, wrong = (server.query(text, epoch="s") for server in (pair.tidemark, pair.judge))
+    assert found.rows == right and "messages" not in found.text
+    assert difference(found, wrong)
+
+
+@pytest.mark.parametrize("zone", ["Europe/Rome", "America/New_York", "Asia/Tokyo"])
+def test_windows_with_an_offset_follow_the_clock(pair: Pair, zone: str) -> None:
+    """The judge misplaces a window if the clock changes within the offset."""
+
+    def seconds(month: int) -> int:
+        return int(datetime(2024, month, 1, tzinfo=UTC).timestamp())
+
+    pair.write([f"m v=1 {time}" for time in range(seconds(1), seconds(12), 3600)], precision="s")
+    misplaced = set()
+    for (length_h, offset_h), months in itertools.product(
+        [(168, 96), (168, 24), (168, 0), (24, 6), (24, 2), (24, 1), (24, -2), (24, -18)], [(3, 5), (5, 9), (10, 12)]
+    ):
+        first, end = map(seconds, months)
+        right = windows_by_the_clock(zone, length_h, offset_h, first, end)
+        where, window = f"time >= {first}s AND time < {end}s", f"time({length_h}h, {offset_h}h)"
+        text = f"SELECT sum(v) FROM m WHERE {where} GROUP BY {window} fill(0) tz('{zone}')"
+        found, judged = (server.query(text, epoch="s") for server in (pair.tidemark, pair.judge))
+        assert found.rows == right and "messages" not in found.text, text
+        if judged.rows != right:
+            misplaced.add((length_h, offset_h))
+    assert misplaced == set() if zone == "Asia/Tokyo" else misplaced >= {(168, 96), (24, 6)}
+
+
+def windows_by_the_clock(zone: str, length_h: int, offset_h: int, first: int, end: int) -> list[list[int]]:
+    """The start of each window, and its hours in `first..end`."""
+    origin, length = datetime(1970, 1, 1) + timedelta(hours=offset_h), timedelta(hours=length_h)
+    numbers = range(first // 3600 // length_h - 9, end // 3600 // length_h + 9)
+    starts = [int((origin + number * length).replace(tzinfo=ZoneInfo(zone)).timestamp()) for number in numbers]
+    rows = [[start, (min(stop, end) - max(start, first)) // 3600] for start, stop in itertools.pairwise(starts)]
+    return [row for row in rows if row[1] > 0]
 
 
 def test_a_string_field_against_a_number_warns(pair: Pair) -> None:

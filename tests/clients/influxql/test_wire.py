@@ -1,10 +1,8 @@
-"""MessagePack, the words of type conflicts, and the warning of misplaced windows. It needs `--influxql-msgpack`."""
+"""MessagePack, and the words of type conflicts. It needs `--influxql-msgpack`."""
 
 import itertools
 import json
 import re
-from datetime import UTC, datetime, timedelta
-from zoneinfo import ZoneInfo
 
 import influxdb
 import msgpack
@@ -161,38 +159,3 @@ def test_a_conflict_names_both_types_as_influxdb_does(pair, stored, given):
     [words] = re.findall("input field .* already exists as type [a-z]+", expected.error)
     assert found.status == 400 and words in found.error
     assert re.match("partial write: .*field type conflict: value is [A-Z]+, but the value is [A-Z]+", found.error)
-
-
-def windows_by_the_clock(zone, length_h, offset_h, first, end):
-    """The start of each window, and its hours in `first..end`."""
-    origin, length = datetime(1970, 1, 1) + timedelta(hours=offset_h), timedelta(hours=length_h)
-    numbers = range(first // 3600 // length_h - 9, end // 3600 // length_h + 9)
-    starts = [int((origin + number * length).replace(tzinfo=ZoneInfo(zone)).timestamp()) for number in numbers]
-    rows = [[start, (min(stop, end) - max(start, first)) // 3600] for start, stop in itertools.pairwise(starts)]
-    return [row for row in rows if row[1] > 0]
-
-
-@pytest.mark.parametrize("zone", ["Europe/Rome", "America/New_York", "Asia/Tokyo"])
-def test_only_misplaced_windows_warn_and_the_remedy_works(pair, zone):
-    def seconds(month):
-        return int(datetime(2024, month, 1, tzinfo=UTC).timestamp())
-
-    def ask(dimension, first, end):
-        where = f"time >= {first}s AND time < {end}s"
-        answer = pair.query(f"SELECT sum(v) FROM m WHERE {where} GROUP BY {dimension} fill(0) tz('{zone}')", epoch="s")
-        return answer.rows, [message["text"] for message in answer.body["results"][0].get("messages", [])]
-
-    pair.write([f"m v=1 {time}" for time in range(seconds(1), seconds(12), 3600)], precision="s")
-    remedies = set()
-    for (length_h, offset_h), months in itertools.product(
-        [(168, 96), (168, 24), (168, 0), (24, 6), (24, 1), (24, -2)], [(3, 5), (5, 9), (10, 12)]
-    ):
-        first, end = map(seconds, months)
-        right = windows_by_the_clock(zone, length_h, offset_h, first, end)
-        rows, warnings = ask(f"time({length_h}h, {offset_h}h)", first, end)
-        assert bool(warnings) == (rows != right), (length_h, offset_h, months)
-        for warning in warnings:
-            [remedy] = re.findall(r"time\(.*\)", warning)
-            assert ask(remedy, first, end) == (right, [])
-            remedies.add(remedy)
-    assert remedies == (set() if zone == "Asia/Tokyo" else {"time(1w, -3d)", "time(1d, -18h)"})

@@ -62,7 +62,7 @@ fn continuous_queries() {
 
 #[test]
 #[ignore = "real clients: needs Python and InfluxDB; run tests/clients/run"]
-fn msgpack_conflicts_and_window_warnings() {
+fn msgpack_and_conflicts() {
     pytest_with_influxdb(&Server::start_with(&["--influxql-msgpack"]), "influxql/test_wire.py", &[]);
 }
 

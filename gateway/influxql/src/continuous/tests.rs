@@ -145,12 +145,15 @@ fn at(date: &str) -> i64 {
 
 #[test]
 fn days_follow_a_clock_change() {
-    for midnights in
-        [["03-27T23", "03-28T23", "03-29T22", "03-30T22"], ["10-23T22", "10-24T22", "10-25T23", "10-26T23"]]
-    {
-        let [first, second, third, last] = midnights.map(at);
+    for (interval, starts) in [
+        ("1d", ["03-27T23", "03-28T23", "03-29T22", "03-30T22"]),
+        ("1d", ["10-23T22", "10-24T22", "10-25T23", "10-26T23"]),
+        ("1d, 6h", ["03-27T05", "03-28T05", "03-29T04", "03-30T04"]),
+        ("1d, 6h", ["10-23T04", "10-24T04", "10-25T05", "10-26T05"]),
+    ] {
+        let [first, second, third, last] = starts.map(at);
         for resample in ["", "RESAMPLE EVERY 1h"] {
-            let timing = timing(resample, "time(1d) tz('Europe/Berlin')").unwrap();
+            let timing = timing(resample, &format!("time({interval}) tz('Europe/Berlin')")).unwrap();
             let mut progress = Progress::new(timing, first, ContinuousStatus::default());
             let mut ended = Vec::new();
             for time_ns in (first / MINUTE_NS..=last / MINUTE_NS).map(|minute| minute * MINUTE_NS) {

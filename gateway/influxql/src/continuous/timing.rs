@@ -1,4 +1,4 @@
-//! When a continuous query is due, and which times a run computes. Both are as in InfluxDB, also around a clock change.
+//! When a continuous query is due, and which times a run computes. Both follow the windows of its SELECT.
 
 use std::ops::Range;
 
@@ -6,18 +6,18 @@ use change_tasks::Ticks;
 use model::invariant::Invariant as _;
 use model::{Code, Error, Result, Zone};
 
+use crate::eval::window::Windows;
 use crate::plan::Checked;
 use crate::syntax::ast::{ContinuousQuery, Dimension, ExprKind, Literal};
 
 const SECOND_NS: i64 = 1_000_000_000;
 
-/// All durations are in nanoseconds, and all but the offset are positive.
+/// All durations are positive, and in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timing {
-    interval: i64,
-    offset: i64,
-    /// `RESAMPLE EVERY`.
-    every: i64,
+    windows: Windows,
+    /// A run is due at the start of each. Their length is `RESAMPLE EVERY`.
+    runs: Windows,
     /// `RESAMPLE FOR`.
     span: i64,
     zone: Zone,
@@ -51,33 +51,30 @@ impl Timing {
             None => Zone::UTC,
         };
         let every = query.every_ns.unwrap_or(interval);
-        Ok(Self { interval, offset, every, span: query.for_ns.unwrap_or(interval.max(every)), zone })
+        let windows = |length| Windows::new(length, offset, zone).invariant("the durations are positive");
+        let span = query.for_ns.unwrap_or(interval.max(every));
+        Ok(Self { windows: windows(interval)?, runs: windows(every)?, span, zone })
     }
 
     /// The times that a run at `now_ns` computes, if it has been due since `due_ns`. The range can be empty.
     pub fn range(&self, due_ns: i64, now_ns: i64) -> Range<i64> {
-        let start = self.interval_start(due_ns.saturating_add(self.interval - self.span - 1));
-        start..self.interval_start(now_ns.saturating_add(self.interval - self.every.min(self.interval)))
+        let interval = self.windows.length();
+        let start = self.interval_start(due_ns.saturating_add(interval - self.span - 1));
+        start..self.interval_start(now_ns.saturating_add(interval - self.runs.length().min(interval)))
     }
 
     /// The times that the last run before `since_ns` and all runs until `now_ns` compute, without the intervals that begin
     /// before `first_ns`.
     pub fn runs_since(&self, since_ns: i64, first_ns: Option<i64>, now_ns: i64) -> Range<i64> {
         let all = self.range(self.at(since_ns), now_ns);
-        let first = first_ns.map(|first_ns| self.interval_start(first_ns.saturating_add(self.interval - 1)));
+        let first =
+            first_ns.map(|first_ns| self.interval_start(first_ns.saturating_add(self.windows.length() - 1)));
         first.map_or(all.start, |first| first.max(all.start))..all.end
     }
 
     /// The start of the interval that has `time_ns`.
     pub fn interval_start(&self, time_ns: i64) -> i64 {
-        self.floor(time_ns, self.interval)
-    }
-
-    /// The last multiple of `length` on the zone's clock, shifted by the offset.
-    fn floor(&self, time_ns: i64, length: i64) -> i64 {
-        let time_ns = time_ns.saturating_sub(self.offset);
-        let start = time_ns.saturating_sub(time_ns.saturating_add(self.shift(time_ns)).rem_euclid(length));
-        start.saturating_add(self.change(time_ns, start, length)).saturating_add(self.offset)
+        self.windows.of(time_ns).start
     }
 
     /// By how much the zone's clock at `from_ns` is ahead of that at `to_ns`, if that is less than `length`.
@@ -93,11 +90,15 @@ impl Timing {
 
 impl Ticks for Timing {
     fn at(&self, time_ns: i64) -> i64 {
-        self.floor(time_ns, self.every)
+        self.runs.of(time_ns).start
     }
 
     fn after(&self, tick_ns: i64) -> i64 {
-        let next_ns = tick_ns.saturating_add(self.every);
-        next_ns.saturating_add(self.change(tick_ns.saturating_sub(1), next_ns.saturating_sub(1), self.every))
+        if self.runs.follows_wall_clock() {
+            return self.runs.of(tick_ns).end;
+        }
+        let every = self.runs.length();
+        let next_ns = tick_ns.saturating_add(every);
+        next_ns.saturating_add(self.change(tick_ns.saturating_sub(1), next_ns.saturating_sub(1), every))
     }
 }

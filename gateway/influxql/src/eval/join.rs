@@ -1,14 +1,12 @@
 //! Lines up the results of a statement's calls by time.
 
-use std::ops::RangeInclusive;
-
 use model::Result;
 use model::invariant::Invariant as _;
 
 use super::column::{Column, Layout, State};
 use super::point::Sample;
 use super::projection::Projection;
-use crate::plan::{Aggregate, Plan};
+use crate::plan::Plan;
 use crate::scalar::Value;
 
 /// Turns the rows of one series' inputs into the rows of the result. A row is complete once every column has a result or has ended,
@@ -26,9 +24,6 @@ struct Member {
     call: usize,
     input: usize,
     position: usize,
-    /// The range of a total. InfluxDB ends it for good at a point outside, such as a subquery's window that starts earlier.
-    range: Option<RangeInclusive<i64>>,
-    has_ended: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,17 +44,8 @@ impl<'a> Join<'a> {
         for (input, layout) in layouts.iter().enumerate() {
             for &(call, position) in &layout.calls {
                 let planned = plan.calls.get(call).invariant("the plan has the call")?;
-                let is_total = plan.interval.is_none()
-                    && !layout.is_aggregated
-                    && !matches!(planned.aggregate, None | Some(Aggregate::Integral { .. }));
-                members.push(Member {
-                    column: Column::new(plan, planned, layout, filled_max),
-                    call,
-                    input,
-                    position,
-                    range: is_total.then_some(layout.time.first..=layout.time.last),
-                    has_ended: false,
-                });
+                let column = Column::new(plan, planned, layout, filled_max);
+                members.push(Member { column, call, input, position });
             }
         }
         let keys_at = layouts.iter().map(|layout| layout.keys_at).collect();
@@ -76,11 +62,7 @@ impl<'a> Join<'a> {
             .invariant("a row has a value for each key")?;
         for member in self.members.iter_mut().filter(|member| member.input == input) {
             let value = row.get(member.position).invariant("a row has a value for each call")?;
-            if value.is_null() {
-                continue;
-            }
-            member.has_ended |= member.range.as_ref().is_some_and(|range| !range.contains(&time));
-            if !member.has_ended {
+            if !value.is_null() {
                 member.column.push(Sample { time, value, keys, tags })?;
             }
         }
@@ -111,19 +93,6 @@ impl<'a> Join<'a> {
             (Some(step), _) => Ok(step),
             (None, Some(time)) => self.row(time, out).map(|()| Step::Row(time)),
             (None, None) => Ok(Step::End),
-        }
-    }
-
-    /// Whether a total has left out points.
-    pub fn has_ended_calls(&self) -> bool {
-        self.members.iter().any(|member| member.has_ended)
-    }
-
-    /// Removes the calls that have no results in later series.
-    pub fn remove_ended_calls(&self, layouts: &mut [Layout]) {
-        let mut members = self.members.iter();
-        for layout in layouts {
-            layout.calls.retain(|_| members.next().is_some_and(|member| !member.has_ended));
         }
     }
 

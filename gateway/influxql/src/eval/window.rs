@@ -1,6 +1,7 @@
 //! The windows of `GROUP BY time(length, offset)`, in a time zone.
 
-use model::Zone;
+use model::{Precision, Zone};
+use query::WallClock;
 
 use crate::plan::{Plan, TimeRange};
 
@@ -48,12 +49,17 @@ impl Windows {
         self.length
     }
 
-    /// The window that a point at `time` belongs to. As in InfluxDB, the zone's clock is read before the offset is added, so
-    /// a clock change within the offset misplaces the boundary.
+    /// The window that a point at `time` belongs to.
     pub(crate) fn of(self, time: i64) -> Window {
-        let time = time.saturating_sub(self.offset);
+        if self.follows_wall_clock() {
+            let clock = WallClock::new(self.zone, Precision::Ns);
+            let reached = clock.reached(time);
+            let start = reached - i128::from(self.remainder(reached - i128::from(self.offset)));
+            let end = clock.instant(start + i128::from(self.length));
+            return Window { start: clock.instant(start).max(TimeRange::ALL.first), end };
+        }
         let shift = self.shift_at(time);
-        let into = self.remainder(i128::from(time) + i128::from(shift));
+        let into = self.remainder(i128::from(time) + i128::from(shift) - i128::from(self.offset));
         let start = time.saturating_sub(into).max(TimeRange::ALL.first);
         let start = start.saturating_add(self.absorbed(shift - self.shift_at(start)));
 
@@ -63,28 +69,13 @@ impl Windows {
         let moved = end.saturating_add(change);
         // Time that the clock skips is taken from the window after the change.
         let end = if change > 0 || self.shift_at(moved) == end_shift { moved } else { end };
-        Window { start: start.saturating_add(self.offset), end: end.saturating_add(self.offset) }
+        Window { start, end }
     }
 
-    /// Whether a clock change can misplace a boundary because of the offset. Short windows do not absorb clock changes.
-    pub(crate) fn can_be_misplaced(self) -> bool {
+    /// Whether a window starts when the zone's clock first reaches its time, as in SQL. An offset can put that time into the hour
+    /// that a clock change skips or repeats, where InfluxDB's arithmetic makes windows overlap. Short windows absorb no change.
+    pub(crate) fn follows_wall_clock(self) -> bool {
         self.offset != 0 && self.length > HOUR_NS && matches!(self.zone, Zone::Named(_))
-    }
-
-    /// If the zone's clock does not show the start of a window at `boundary`: the nearest time at which it would.
-    pub(crate) fn correction(self, boundary: i64) -> Option<i64> {
-        let late_by =
-            |shift: i64| self.remainder(i128::from(boundary) + i128::from(shift) - i128::from(self.offset));
-        let (before, shift) = (self.shift_at(boundary.saturating_sub(1)), self.shift_at(boundary));
-        let late = late_by(shift);
-        let is_skipped = before < shift && late_by(before) == 0;
-        let error = if late > self.length / 2 { late - self.length } else { late };
-        (late != 0 && !is_skipped).then(|| boundary.saturating_sub(error))
-    }
-
-    /// The offset that gives the same windows from the other side. It spans the clock changes that this one does not.
-    pub(crate) fn opposite_offset(self) -> i64 {
-        self.offset - self.offset.signum() * self.length
     }
 
     /// If all windows that touch `first..=last` start at `phase + k * length` after the epoch, this is `phase`, in `0..length`.
@@ -99,7 +90,8 @@ impl Windows {
                 && change_s > first.div_euclid(SECOND_NS)
             {
                 at_s = change_s.min(at_s) - 1;
-                if (i64::from(zone.offset_at(at_s)) * SECOND_NS - shift) % self.length != 0 {
+                let change = i64::from(zone.offset_at(at_s)) * SECOND_NS - shift;
+                if change % self.length != 0 || (change != 0 && self.follows_wall_clock()) {
                     return None;
                 }
             }
@@ -147,7 +139,15 @@ impl Walk {
     }
 
     pub(crate) fn advance(&mut self) {
-        let step = if self.descending { -self.windows.length } else { self.windows.length };
+        let (windows, descending) = (self.windows, self.descending);
+        if windows.follows_wall_clock() {
+            self.start = self.start.and_then(|start| match descending {
+                true => (start > TimeRange::ALL.first).then(|| windows.of(start - 1).start),
+                false => Some(windows.of(start).end).filter(|&end| start < end && end <= TimeRange::ALL.last),
+            });
+            return;
+        }
+        let step = if descending { -windows.length } else { windows.length };
         self.start = self.start.and_then(|start| start.checked_add(step));
         if let (Some(start), Zone::Named(_)) = (self.start, self.windows.zone) {
             let shift = self.windows.shift_at(start.saturating_sub(1));
@@ -184,25 +184,48 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_change_within_the_offset_misplaces_a_boundary() {
-        let late_by = |offset: i64| {
-            let windows = Windows { offset, ..berlin(24) };
-            let start = windows.of(CHANGE_NS + 12 * HOUR_NS).start;
-            windows.correction(start).map(|right| start - right)
-        };
-        assert_eq!(late_by(6 * HOUR_NS), Some(HOUR_NS));
-        assert_eq!(late_by(Windows { offset: 6 * HOUR_NS, ..berlin(24) }.opposite_offset()), None);
-        // The clock jumps at the boundary itself.
-        assert_eq!(late_by(2 * HOUR_NS), None);
+    fn a_clock_change_within_the_offset_moves_no_boundary() {
+        // 06:00 on both sides of the change.
+        let day = Window { start: CHANGE_NS - 20 * HOUR_NS, end: CHANGE_NS + 3 * HOUR_NS };
+        for hours in [6, -18] {
+            let windows = Windows { offset: hours * HOUR_NS, ..berlin(24) };
+            assert_eq!([windows.of(day.start), windows.of(day.end - 1)], [day, day]);
+            assert_eq!(windows.of(day.end), Window { start: day.end, end: day.end + 24 * HOUR_NS });
+        }
+    }
+
+    /// With 150 minutes, a boundary is skipped in spring and repeated in autumn.
+    #[test]
+    fn windows_with_an_offset_have_no_gap_or_overlap() {
+        const STEP_NS: i64 = HOUR_NS / 4;
+        for change in [CHANGE_NS, CHANGE_NS + 210 * 24 * HOUR_NS] {
+            for (hours, minutes) in [(24, 150), (24, 120), (24, 180), (24, -1_290), (2, 15), (168, 5_760)] {
+                let windows = Windows { offset: minutes * 60 * SECOND_NS, ..berlin(hours) };
+                let mut current = windows.of(change - 200 * HOUR_NS);
+                for time in (-800..800).map(|step| change + step * STEP_NS) {
+                    if time == current.end {
+                        let (mut onwards, mut back) =
+                            (windows.walk(current.start, false), windows.walk(time, true));
+                        onwards.advance();
+                        back.advance();
+                        assert_eq!((onwards.start(), back.start()), (Some(time), Some(current.start)));
+                        current = Window { start: time, end: windows.of(time).end };
+                    }
+                    assert!(current.contains(time) && windows.of(time) == current, "{windows:?} at {time}");
+                }
+            }
+        }
     }
 
     #[test]
     fn the_ends_of_time_do_not_overflow() {
         for (length, offset) in [(1, 0), (i64::MAX, i64::MAX - 1), (i64::MAX, 1 - i64::MAX)] {
-            let windows = Windows::new(length, offset, Zone::Fixed(3_600)).unwrap();
-            for time in [TimeRange::ALL.first, TimeRange::ALL.last] {
-                let window = windows.of(time);
-                assert!(window.start <= window.end);
+            for zone in [Zone::Fixed(3_600), berlin(1).zone] {
+                let windows = Windows::new(length, offset, zone).unwrap();
+                for time in [TimeRange::ALL.first, TimeRange::ALL.last] {
+                    let window = windows.of(time);
+                    assert!(window.start <= window.end);
+                }
             }
         }
     }

@@ -84,8 +84,12 @@ impl Call {
         })
     }
 
-    /// How many windows before the time range are read, or after it in descending order.
+    /// How many windows before the time range are read, or after it in descending order. A transformation of points reads none,
+    /// also where it inherits an outer interval.
     pub fn extra_windows(&self) -> usize {
+        if self.aggregate.is_none() {
+            return 0;
+        }
         self.transforms.iter().filter(|transform| **transform != Transform::CumulativeSum).count()
     }
 

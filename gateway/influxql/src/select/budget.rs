@@ -1,11 +1,8 @@
-//! What the cursors of one statement share: memory, filled windows, faults, and turns on the thread.
-
-use std::collections::BTreeSet;
+//! What the cursors of one statement share: memory, filled windows, and turns on the thread.
 
 use model::Result;
 use parking_lot::Mutex;
 
-use super::faults::Fault;
 use crate::eval::FILLED_WINDOWS_MAX;
 use crate::plan::Plan;
 use crate::scalar::{expr_work, filter_work};
@@ -23,12 +20,11 @@ struct Spent {
     bytes: usize,
     filled_windows: u64,
     work: usize,
-    faults: BTreeSet<Fault>,
 }
 
 impl Budget {
     pub fn new(resize: Resize) -> Self {
-        Self(Mutex::new(Spent { resize, bytes: 0, filled_windows: 0, work: 0, faults: BTreeSet::new() }))
+        Self(Mutex::new(Spent { resize, bytes: 0, filled_windows: 0, work: 0 }))
     }
 
     /// Counts work that was done, and yields if the turn is over.
@@ -56,12 +52,8 @@ impl Budget {
         self.0.lock().filled_windows += windows;
     }
 
-    pub fn met(&self, fault: Option<Fault>) {
-        self.0.lock().faults.extend(fault);
-    }
-
-    pub fn faults(&self) -> BTreeSet<Fault> {
-        self.0.lock().faults.clone()
+    pub fn reset_filled(&self) {
+        self.0.lock().filled_windows = 0;
     }
 
     /// Charges memory until the statement ends.

@@ -6,7 +6,6 @@ use model::invariant::Invariant as _;
 
 use super::budget::{Budget, Charge, WORK_PER_TURN, row_work};
 use super::cursor::{BATCH_VALUES, BoxCursor, Cursor, Head, Reader, empty_batch};
-use super::faults::Fault;
 use crate::eval::{Join, Layout, Step};
 use crate::plan::Plan;
 use crate::source::Batch;
@@ -69,8 +68,6 @@ impl<'a> Calls<'a> {
     fn end_series(&mut self) {
         if let Some(join) = self.join.take() {
             self.budget.filled(join.filled());
-            self.budget.met(join.has_ended_calls().then_some(Fault::EarlyWindow));
-            join.remove_ended_calls(&mut self.layouts);
         }
     }
 
@@ -131,7 +128,6 @@ impl Cursor for Calls<'_> {
             while self.join.is_some() && batch.values.len() < BATCH_VALUES {
                 self.advance(&mut batch).await?;
             }
-            self.budget.met(Fault::of_rows(self.plan, &batch.times));
             Ok((!batch.times.is_empty()).then_some(batch))
         })
     }

@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use model::Result;
 use model::invariant::Invariant as _;
 
-use super::cursor::Cursor;
 use super::job::Job;
+use super::open::Opener;
 use crate::context::Context;
 use crate::plan::Plan;
 use crate::scalar::Kind;
@@ -24,13 +24,27 @@ pub(crate) trait Consumer: Send {
     fn rows(&mut self, batch: Batch) -> BoxFuture<'_, Result<()>>;
 }
 
-pub(super) async fn feed(cursor: &mut dyn Cursor, consumer: &mut dyn Consumer) -> Result<()> {
+pub(super) async fn feed<'a>(opener: Opener<'a>, job: &'a Job, consumer: &mut dyn Consumer) -> Result<()> {
+    if job.may_fill() {
+        check_filled_windows(opener, job).await?;
+    }
+    let mut cursor = opener.statement(job).await?;
     while let Some(head) = cursor.next_series().await? {
         consumer.series(&head.name, &head.tags);
         while let Some(batch) = cursor.next_batch().await? {
             consumer.rows(batch).await?;
         }
     }
+    Ok(())
+}
+
+/// A consumer cannot take rows back, and only the points show which windows are empty. So the statement first runs without one.
+async fn check_filled_windows<'a>(opener: Opener<'a>, job: &'a Job) -> Result<()> {
+    let mut cursor = opener.statement(job).await?;
+    while cursor.next_series().await?.is_some() {
+        while cursor.next_batch().await?.is_some() {}
+    }
+    opener.budget.reset_filled();
     Ok(())
 }
 

@@ -7,11 +7,11 @@ use futures::future::BoxFuture;
 use model::{Code, Error, Result};
 
 use super::budget::{Budget, plan_bytes};
-use super::faults::Fault;
 use super::store::Store;
-use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange, Transform};
+use crate::eval::window::Windows;
+use crate::plan::{Aggregate, Call, Checked, Plan, Schema, TimeRange};
 use crate::scalar::{Key, Kind};
-use crate::syntax::ast::{Select, Source};
+use crate::syntax::ast::{Fill, Select, Source};
 
 /// How often a statement may run subqueries. One runs once for each time range that the outer calls read.
 const SUBQUERY_RUNS_MAX: usize = 1_000;
@@ -62,10 +62,17 @@ impl Job {
         Self::of(&resolved, resolved.plan.clone(), budget, &mut 0)
     }
 
+    /// Whether it or a subquery may fill empty windows. A series with one window has a point in it.
+    pub fn may_fill(&self) -> bool {
+        let windows = Windows::of_plan(&self.plan).filter(|_| self.plan.fill != Fill::None);
+        self.inputs.iter().any(|Input { time, subqueries, .. }| {
+            windows.is_some_and(|windows| !windows.of(time.first).contains(time.last))
+                || subqueries.iter().any(Self::may_fill)
+        })
+    }
+
     fn of(resolved: &Resolved, plan: Plan, budget: &Budget, runs: &mut usize) -> Result<Self> {
         budget.keep(plan_bytes(&plan))?;
-        budget.met(Fault::of_range(&plan));
-        budget.met(Fault::of_page(&plan).filter(|_| !resolved.measurements.is_empty()));
         let mut inputs = inputs(&plan);
         for input in &mut inputs {
             for subquery in &resolved.subqueries {
@@ -142,9 +149,7 @@ fn inputs(plan: &Plan) -> Vec<Input> {
     let mut by_range: BTreeMap<(i64, i64), Vec<(usize, &Call)>> = BTreeMap::new();
     for (index, call) in plan.calls.iter().enumerate().filter(|(_, call)| is_known(&call.key)) {
         let TimeRange { first, last } = extended_range(plan, call.extra_windows());
-        if first <= last {
-            by_range.entry((first, last)).or_default().push((index, call));
-        }
+        by_range.entry((first, last)).or_default().push((index, call));
     }
     by_range
         .into_iter()
@@ -152,21 +157,13 @@ fn inputs(plan: &Plan) -> Vec<Input> {
         .collect()
 }
 
-/// The times that measurements are read in, at any depth. Only the outermost statement's transformations extend them.
-pub(super) fn readable_range(outermost: &Plan) -> TimeRange {
-    let transforms = outermost.calls.iter().flat_map(|call| &call.transforms);
-    let windows = transforms.map(|each| if let Transform::MovingAverage(count) = each { *count } else { 1 });
-    extended_range(outermost, windows.fold(0, usize::max))
-}
-
-/// The plan's range with further windows before its first row. As in InfluxDB, it is empty if the bound there is missing.
+/// The plan's range with further windows before its first row.
 fn extended_range(plan: &Plan, windows: usize) -> TimeRange {
     let Some(interval) = plan.interval.filter(|_| windows > 0) else { return plan.time };
     let extra = interval.length.saturating_mul(i64::try_from(windows).unwrap_or(i64::MAX));
     let TimeRange { first, last } = plan.time;
     let extended = match plan.descending {
         true => TimeRange { first, last: last.saturating_add(extra) },
-        false if first == TimeRange::ALL.first => TimeRange { first: i64::MAX, last },
         false => TimeRange { first: first.saturating_sub(extra), last },
     };
     extended.intersect(TimeRange::ALL)

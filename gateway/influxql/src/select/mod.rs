@@ -7,7 +7,6 @@
 mod budget;
 mod calls;
 mod cursor;
-mod faults;
 mod feed;
 mod job;
 mod numeric_text;
@@ -67,16 +66,16 @@ fn run_to<'a>(
         let mut store = Database::new(cx);
         let job = Job::new(&mut store, &budget, select, cx.now_ns).await?;
         let opener = Opener { store: &store, budget: &budget, outermost: &job.plan };
-        let mut cursor = opener.statement(&job).await?;
         match destination {
-            Destination::Response(output) => write(&job.plan, &mut *cursor, output).await?,
+            Destination::Response(output) => {
+                write(&job.plan, &mut *opener.statement(&job).await?, output).await?;
+            }
             Destination::Consumer(consumer) => {
                 feed::warn_of_skipped_fields(cx, &job, store.measurements())?;
                 consumer.begin(&job.plan, store.measurements())?;
-                feed::feed(&mut *cursor, consumer).await?;
+                feed::feed(opener, &job, consumer).await?;
             }
         }
-        budget.faults().into_iter().for_each(|fault| cx.warn(fault.warning()));
         Ok(())
     })
 }

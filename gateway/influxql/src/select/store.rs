@@ -8,12 +8,11 @@ use model::Result;
 use model::invariant::Invariant as _;
 
 use super::cursor::{BoxCursor, Cursor, Head};
-use super::faults::Fault;
-use super::job::{Input, Named, readable_range};
+use super::job::{Input, Named};
 use super::numeric_text::NumericText;
 use crate::context::{Context, Memory};
 use crate::eval::window::Windows;
-use crate::plan::{Call, Checked, Plan, Schema, TimeRange};
+use crate::plan::{Call, Checked, Plan, Schema};
 use crate::scalar::Regexes;
 use crate::source::{self, Aggregates, Batch, Measurement, Points, Purpose, Read, Stream};
 use crate::syntax::ast::{self, Page};
@@ -49,18 +48,9 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub fn time(self) -> TimeRange {
-        self.input.time.intersect(readable_range(self.outermost))
-    }
-
-    /// How many points of each series are read. InfluxDB reads one more than `LIMIT` and `OFFSET` add up to, which shows
-    /// with `OFFSET` alone, and in `top` and `bottom` without tags.
+    /// How many points of each series are read.
     pub fn points_max(self) -> Option<u64> {
-        let Page { limit, offset } = self.plan.rows;
-        if self.plan.calls.is_empty() && limit.is_some() {
-            return self.rows_needed();
-        }
-        Fault::of_page(self.plan).map(|_| limit.unwrap_or(0).saturating_add(offset).saturating_add(1))
+        self.rows_needed().filter(|_| self.plan.calls.is_empty())
     }
 
     fn points(self, limit: Option<u64>) -> Points<'a> {
@@ -111,7 +101,7 @@ impl<'c> Database<'c> {
                 .get(request.measurement.id)
                 .invariant("the measurement was found")?,
             filter: &plan.filter,
-            time: request.time(),
+            time: request.input.time,
             dimensions: &plan.dimensions,
             descending: plan.descending,
             series: plan.series,

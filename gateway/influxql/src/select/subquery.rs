@@ -1,5 +1,6 @@
 //! The rows of a subquery as points of the outer statement.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -9,6 +10,7 @@ use model::invariant::Invariant as _;
 use super::budget::Budget;
 use super::cursor::{BoxCursor, Cursor, Head, Reader, empty_batch};
 use super::job::Input;
+use crate::eval::window::Windows;
 use crate::plan::{Origin, Plan};
 use crate::scalar::{Key, Kind, Type, Value, filter_work};
 use crate::source::Batch;
@@ -19,6 +21,7 @@ pub(super) struct Subquery<'a> {
     budget: &'a Budget,
     outer: &'a Plan,
     rows: Reader<'a>,
+    times: RangeInclusive<i64>,
     row_work: usize,
     /// For the outer dimensions, the keys of the condition, and those of a point.
     dimensions: Vec<Option<usize>>,
@@ -72,6 +75,7 @@ impl<'a> Subquery<'a> {
             budget,
             outer,
             rows: Reader::new(rows),
+            times: row_times(inner),
             row_work: filter_work(filter) + input.keys.len(),
             dimensions: outer.dimensions.iter().map(dimension).collect(),
             tested: filter.keys.iter().map(|key| pick(key, inner.filter_origin(key), false)).collect(),
@@ -92,7 +96,7 @@ impl<'a> Subquery<'a> {
             for pick in &self.tested {
                 tested.push(pick.value(row, series, no_tag)?);
             }
-            if self.outer.subquery_filter.holds(&series.name, &tested)? {
+            if self.times.contains(&time) && self.outer.subquery_filter.holds(&series.name, &tested)? {
                 batch.times.push(time);
                 for pick in &self.picked {
                     batch.values.push(pick.value(row, series, no_tag)?);
@@ -108,6 +112,17 @@ impl<'a> Subquery<'a> {
             tags.push(tag(&self.series, dimension, &self.no_tag)?);
         }
         Ok(Head { name: Arc::clone(&self.series.name), tags })
+    }
+}
+
+/// The times of the rows that count. A transformation reads one usual length beyond the range. If a clock change has shortened the
+/// window there, that gives it a row too.
+fn row_times(inner: &Plan) -> RangeInclusive<i64> {
+    match Windows::of_plan(inner).filter(|_| inner.calls.iter().any(|call| call.extra_windows() > 0)) {
+        Some(windows) => {
+            windows.of(inner.time.first).start..=windows.of(inner.time.last).end.saturating_sub(1)
+        }
+        None => i64::MIN..=i64::MAX,
     }
 }
 

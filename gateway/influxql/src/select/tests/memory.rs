@@ -72,7 +72,7 @@ fn read(request: Request<'_>) -> BTreeMap<Head, Rows> {
         let tested: Vec<Value> = plan.filter.keys.iter().map(value).collect();
         let has_field = |key: &Key| key.kind != Kind::Tag && !value(key).is_null();
         if name == &*measurement.name
-            && (request.time().first..=request.time().last).contains(&time)
+            && (input.time.first..=input.time.last).contains(&time)
             && input.stored_keys.iter().take(input.required()).any(has_field)
             && plan.filter.holds(name, &tested).unwrap()
         {

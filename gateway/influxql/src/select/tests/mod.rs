@@ -56,9 +56,8 @@ fn shown(value: &Value) -> String {
     }
 }
 
-#[tokio::test]
-async fn answers_equal_those_of_influxdb() {
-    let mut lines = include_str!("answers.txt").lines().peekable();
+async fn assert_answers(file: &str) {
+    let mut lines = file.lines().peekable();
     while let Some(text) = lines.find(|line| line.starts_with("SELECT")) {
         let mut expected = Vec::new();
         while let Some(series) = lines.next_if(|line| line.starts_with(' ')) {
@@ -66,6 +65,16 @@ async fn answers_equal_those_of_influxdb() {
         }
         assert_eq!(answer(text).await.unwrap(), expected, "{text}");
     }
+}
+
+#[tokio::test]
+async fn answers_equal_those_of_influxdb() {
+    assert_answers(include_str!("answers.txt")).await;
+}
+
+#[tokio::test]
+async fn bugs_of_influxdb_are_corrected() {
+    assert_answers(include_str!("corrected.txt")).await;
 }
 
 /// InfluxDB 1.6 repeats or drops rows in these cases, by no simple rule.
