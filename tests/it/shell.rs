@@ -99,6 +99,18 @@ fn lines_typed_ahead_are_all_run() {
 }
 
 #[test]
+fn the_shell_and_scripts_read_times_in_the_servers_zone() {
+    let server = Server::start_with(&["--timezone", "Asia/Kathmandu"]);
+    let (sql, instant) = ("select to_unixtimestamp('2025-03-01 05:45:00')", "1740787200000");
+    let mut shell = Shell::start(&server);
+    shell.type_in(&format!("{sql};\rexit\r"));
+    shell.read_to_end();
+    assert!(shell.shown.contains(instant), "{}", shell.shown);
+    assert!(server.sql(sql).contains(instant));
+    assert!(server.sql_error("SET TIMEZONE '+08:00'").contains("east or west"));
+}
+
+#[test]
 fn set_changes_the_sql_mode_of_later_lines() {
     let server = Server::start();
     let mut shell = Shell::start(&server);

@@ -1,4 +1,4 @@
-//! Parsers and defaults for the values of flags.
+//! Parsers for the values of flags.
 
 use std::time::Duration;
 
@@ -56,17 +56,6 @@ impl SqlName {
         }
         Ok(name)
     }
-}
-
-/// This machine's time zone, or UTC if it is unknown.
-pub fn machine_zone() -> String {
-    let variable = std::env::var("TZ").ok().map(|zone| zone.trim_start_matches(':').to_owned());
-    let linked = || {
-        let link = std::fs::read_link("/etc/localtime").ok()?;
-        link.to_str()?.split_once("zoneinfo/").map(|(_, name)| name.to_owned())
-    };
-    let zone = variable.filter(|zone| !zone.is_empty()).or_else(linked);
-    zone.filter(|zone| Zone::parse(zone).is_some()).unwrap_or_else(|| "UTC".to_owned())
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use futures::future::LocalBoxFuture;
 
 pub use clock::unix_time_ns;
-pub use flags::{SqlName, machine_zone, parse_dialect, parse_duration, parse_zone};
+pub use flags::{SqlName, parse_dialect, parse_duration, parse_zone};
 pub use report::{io_error, is_broken_pipe, note, output_failed, print_error};
 pub use signals::{Signals, stdout_abandoned};
 

@@ -7,6 +7,7 @@ mod quoting;
 mod repl;
 mod run;
 mod script;
+mod set_zone;
 mod split;
 
 use std::io::{self, IsTerminal as _};
@@ -17,7 +18,7 @@ use encoding_rs::Encoding;
 use model::{Error, Place, Result, SqlDialect, Zone, quote_name};
 use tool_common::connect::ConnectArgs;
 use tool_common::output::{Format, Printer, terminal_width};
-use tool_common::{Signals, machine_zone, parse_dialect, parse_zone, print_error};
+use tool_common::{Signals, parse_dialect, parse_zone, print_error};
 
 use super::subscribe::statement::Ended;
 use run::Runner;
@@ -60,10 +61,8 @@ pub struct SqlArgs {
     /// Continue after an error; the exit status is still 1
     #[arg(long = "continue")]
     pub go_on: bool,
-    /// Time zone for output and for timestamps without an offset
-    /// [default: the local zone in the interactive shell, the server's zone in scripts]
+    /// Time zone for output and for timestamps without an offset [default: the server's zone]
     #[arg(long = "tz", value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
-    #[arg(verbatim_doc_comment)]
     pub zone: Option<String>,
     /// Server and user
     #[command(flatten)]
@@ -84,7 +83,7 @@ pub(super) async fn run(args: SqlArgs) -> Result<ExitCode> {
         (None, None) if !io::stdin().is_terminal() => Some(Script::of_stdin(args.encoding, args.dialect)?),
         (None, None) => None,
     };
-    let zone_name = args.zone.clone().or_else(|| script.is_none().then(machine_zone)).unwrap_or_default();
+    let zone_name = args.zone.clone().unwrap_or_default();
     let connection = args.connect.connect(&args.database, &zone_name).await?;
     if zone_name.is_empty() {
         // The answer names the server's zone.

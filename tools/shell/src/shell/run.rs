@@ -16,6 +16,7 @@ use tool_common::{Signals, note, output_failed};
 use super::insert_file;
 use super::quoted_names;
 use super::script::Script;
+use super::set_zone;
 use super::split::{Statement, first_word};
 use crate::subscribe::statement::{self as subscribe, Ended};
 
@@ -44,6 +45,7 @@ impl Runner {
     ) -> Result<Ended> {
         // With --continue, the statements after a SET that has failed must not run in the previous mode.
         self.connection.set_dialect(statement.dialect);
+        set_zone::check(&statement.text, statement.dialect)?;
         if let Some(words) = subscribe::words(&statement.text) {
             return subscribe::run(&words, &self.connect, self.zone, printer.out(), &mut self.signals).await;
         }
