@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use model::{Clock as _, ClockAgreement, Code, Error, Result};
+use model::{Clock as _, ClockAgreement, Code, Error, Feature, Result, Zone};
 use routing::FileRange;
 
 use crate::auth::secret::random_bytes;
@@ -45,6 +45,10 @@ impl Engine {
             let mut capture =
                 Box::pin(capture(&self.backups.snapshots, self.clock.now_ns(), allows_missing)).await?;
             capture.listing.add_clock(&self.clock.history());
+            if self.metadata().level().has(Feature::BackupZone) {
+                let zone = if let Zone::Named(zone) = self.time_zone() { zone.name() } else { "UTC" };
+                capture.listing.zone = Some(zone.to_owned());
+            }
             let id = u64::from_le_bytes(random_bytes().first_chunk().copied().unwrap_or_default()).max(1);
             tracing::info!(user = %session.user, files = capture.files.len(), "backup started");
             let last_read_ns = Arc::new(AtomicI64::new(self.clock.now_ns()));

@@ -22,7 +22,12 @@ use super::running::Server;
 
 /// Loads the settings, and applies those that must precede the process's second thread.
 pub(crate) fn prepare(args: &ServeArgs) -> Result<Config> {
-    let config = load(args.config.as_deref(), args.settings.clone())?;
+    let mut config = load(args.config.as_deref(), args.settings.clone())?;
+    if config.timezone.value.is_empty()
+        && let Some(zone) = node::local::zone_file::restored_zone(&config.data_dir.value)?
+    {
+        (config.timezone.value, config.timezone.origin) = (zone, Origin::Backup);
+    }
     super::allocator::configure(config.query_memory_bytes.value);
     Ok(config)
 }

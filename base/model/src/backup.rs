@@ -83,6 +83,9 @@ pub struct Listing {
     /// The clocks of the node that took the backup, and of those that led a group. Empty before format 10.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clocks: Vec<ClockHistory>,
+    /// The name of the server's time zone. `None` before format 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// The mnode and the vgroups.
     pub groups: Vec<Group>,
     /// The files of all groups.

@@ -150,6 +150,7 @@ fn assemble(mnode: Arc<dyn Snapshot>, taken: &Taken, failed: &Failed, taken_ns: 
         format: mnode.level().number(),
         taken_ns,
         clocks: Vec::new(),
+        zone: None,
         groups,
         files: snapshots.iter().flat_map(|snapshot| snapshot.contents().files.clone()).collect(),
         databases,

@@ -7,6 +7,8 @@ use std::fmt;
 pub enum Origin {
     /// Built in.
     Default,
+    /// The backup that the data directory was restored from.
+    Backup,
     /// The configuration file.
     File,
     /// `TIDEMARK_*`.
@@ -19,6 +21,7 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Default => "default",
+            Self::Backup => "restored backup",
             Self::File => "file",
             Self::Environment => "environment",
             Self::Flag => "flag",

@@ -9,6 +9,24 @@ use futures::TryStreamExt as _;
 use super::restored::{Backups, consume, prepare, stored, write};
 use crate::support::{Server, connect, query, tidemark, wait_for};
 
+#[test]
+fn a_restored_server_keeps_the_time_zone_unless_it_is_given_another() {
+    let (server, backups) = (Server::start_with(&["--timezone", "Asia/Tokyo"]), Backups::new());
+    let offset = |server: &Server| server.sql("SELECT CAST(1740787200000 AS TIMESTAMP) AS t");
+    backups.take(&server);
+    let (mut restored, report) = backups.restore(None);
+    assert!(report.contains("Asia/Tokyo") && offset(&restored).contains("+09:00"), "{report}");
+
+    restored.kill();
+    let file = restored.data_dir().join("TIMEZONE");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("Tokyo", "Dubai")).unwrap();
+    assert!(restored.try_start_again().unwrap_err().contains("TIMEZONE"));
+
+    restored.reconfigure(&["--timezone", "Europe/Berlin"], None);
+    restored.start_again();
+    assert!(offset(&restored).contains("+01:00"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn replication_from_a_restored_source_stops_until_the_loss_is_accepted() {
     let (server, target, backups) = (Server::start(), Server::start(), Backups::new());

@@ -7,6 +7,7 @@
 //! DIR/FOUNDED   only if this node started its cluster in an empty directory
 //! DIR/CONTESTED only if another cluster has claimed the address of this node
 //! DIR/CLOCK     the last reading of the clock, what is left of its grace period, and its past jumps
+//! DIR/TIMEZONE  only if the directory was restored from a server whose time zone was not UTC
 //! DIR/SCRUB     how far the scrub is, and which files were damaged
 //! DIR/RESERVE   disk space that is held back for a full disk
 //! DIR/mnode/    the metadata group

@@ -10,7 +10,8 @@
 //!    and readers, and the stored clock.
 //! 5. `write_admission`, `guarded_disk`, `disk_reserve`: who may use the last free space.
 //! 6. `backup_pins`, `remote_file`: what backups need of the cold store.
-//! 7. [`data_dir`], [`tier`], `disk_watch`, `identity`, [`permissions`], `scratch`, `checked_text`: the files and directories.
+//! 7. [`data_dir`], [`tier`], `disk_watch`, `identity`, [`zone_file`], [`permissions`], `scratch`, `checked_text`: the files and
+//!    directories.
 
 mod backup_pins;
 mod checked_text;
@@ -41,5 +42,6 @@ pub(crate) mod vnodes;
 mod write_admission;
 pub(crate) mod write_lease;
 mod write_meter;
+pub mod zone_file;
 
 pub use node::LocalNode;

@@ -20,6 +20,7 @@ use super::report::RestoreReport;
 use crate::local::clock_file::write_stop_time;
 use crate::local::data_dir::write_format;
 use crate::local::scratch::{blocking, io_error};
+use crate::local::zone_file::write_zone;
 
 /// Makes a data directory of `staged`, which holds the files of `plan`. After an error, the directory is of no use.
 ///
@@ -108,8 +109,14 @@ pub(super) fn finish(unfinished: Unfinished, stubs: &Stubs) -> Result<RestoreRep
     let has_groups = mnode.state().groups().next().is_some();
     let changes = mnode.finish(&ends)?;
     write_stop_time(&*disk, staged, plan.time_ns, plan.clock_history.clone())?;
-    write_format(&*disk, staged, DATA_FORMAT)?;
     let mut report = RestoreReport::new(&metadata, &changes, ends.len(), has_groups);
+    if let Some(zone) = &plan.zone {
+        write_zone(&*disk, staged, zone)?;
+        report.notes.push(format!(
+            "the server keeps the time zone {zone}, unless its setting timezone names another"
+        ));
+    }
+    write_format(&*disk, staged, DATA_FORMAT)?;
     report.notes.extend(plan.clock_warning.clone().or(step_note));
     if is_tiered && stubs.is_empty() {
         report.notes.push(format!(

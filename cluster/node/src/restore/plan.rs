@@ -38,6 +38,8 @@ pub struct RestorePlan {
     /// Set if a clock may have been wrong at that time.
     pub(super) clock_warning: Option<String>,
     pub(super) clock_history: ClockHistory,
+    /// The original's time zone, if it is known and not UTC.
+    pub(super) zone: Option<String>,
 }
 
 /// One file to copy.
@@ -89,6 +91,7 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
         covered,
         clock_warning: until_ns.and_then(|time_ns| clocks::warning(newest, time_ns)),
         clock_history: clocks::restored_history(newest),
+        zone: None,
     };
     let chains = match until_ns {
         Some(_) => chains_at(listings, &plan)?,
@@ -98,6 +101,7 @@ pub fn plan_restore(listings: &[Listing], until_ns: Option<i64>) -> Result<Resto
         return Err(Error::with(Code::Damaged, "the backup has no metadata"));
     }
     let last = until_ns.map_or(Some(newest), |time_ns| listings.get(backup_of(listings, time_ns)));
+    plan.zone = last.and_then(|listing| listing.zone.clone()).filter(|zone| zone != "UTC");
     let missing = last.into_iter().flat_map(|listing| &listing.missing);
     plan.missing = missing.filter(|missing| !chains.contains_key(&missing.vgroup)).cloned().collect();
     for (id, chain) in chains {
