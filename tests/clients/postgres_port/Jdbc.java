@@ -38,10 +38,12 @@ public class Jdbc {
 
     /** The driver changes from text to binary after five executions. */
     static void types(Connection connection) throws SQLException {
+        connection.createStatement().execute("SET sql_dialect = 'tdengine'");
         connection.createStatement().execute("""
             CREATE TABLE t (ts TIMESTAMP, b BOOL, i1 TINYINT, i2 SMALLINT, i4 INT, i8 BIGINT, u4 INT UNSIGNED,
                             u8 BIGINT UNSIGNED, f FLOAT, d DOUBLE, n DECIMAL(38, 4), v VARCHAR(20), w NCHAR(20),
                             x VARBINARY(8))""");
+        connection.createStatement().execute("SET sql_dialect = 'standard'");
         var time = Timestamp.from(Instant.parse("1969-07-20T20:17:40.123456Z"));
         Object[] full = {
             time, true, -128, -32768, Integer.MIN_VALUE, Long.MIN_VALUE, 4294967295L,

@@ -77,9 +77,15 @@ def with_asyncpg(port, database, work):
     return asyncio.run(run())
 
 
+def create_with_all_types(connection, table):
+    connection.execute("SET sql_dialect = 'tdengine'")
+    connection.execute(f"CREATE TABLE {table} ({TYPES})")
+    connection.execute("SET sql_dialect = 'standard'")
+
+
 @pytest.fixture
 def types(connection):
-    connection.execute(f"CREATE TABLE types ({TYPES})")
+    create_with_all_types(connection, "types")
 
 
 @pytest.fixture
@@ -132,7 +138,7 @@ def test_every_type_survives_a_dump_and_a_load(connection, types, options):
     with cursor.copy(f"COPY public.types TO STDOUT {options}") as copy:
         dump = b"".join(copy)
     assert cursor.rowcount == 3
-    connection.execute(f"CREATE TABLE again ({TYPES})")
+    create_with_all_types(connection, "again")
     with cursor.copy(f"COPY again FROM STDIN {options}") as copy:
         copy.write(dump)
     assert cursor.rowcount == 3

@@ -68,8 +68,10 @@ class Tidemark:
             cursor.execute(f"DROP DATABASE IF EXISTS {DATABASE}")
             cursor.execute(f"CREATE DATABASE {DATABASE} VGROUPS 2 KEEP 36500 PRECISION '{dataset.precision}'")
             cursor.execute(f"USE {DATABASE}")
+            cursor.execute("SET sql_dialect = 'tdengine'")
             cursor.execute(f"CREATE STABLE readings {columns} TAGS (site VARCHAR(8), `level` INT)")
             cursor.execute(f"CREATE TABLE events {columns}")
+            cursor.execute("SET sql_dialect = 'standard'")
             for child, tags in CHILDREN.items():
                 cursor.execute(f"CREATE TABLE {child} USING readings TAGS ({', '.join(map(quoted, tags))})")
             for table, rows in dataset.tables.items():

@@ -146,11 +146,16 @@ class Comparison:
         self.tidemark.connection.execute(sql)
         self.postgres.connection.execute(in_postgresql or sql)
 
+    def create(self, in_dialect: str, in_postgresql: str) -> None:
+        self.tidemark.connection.execute("SET sql_dialect = 'tdengine'")
+        self.both(in_dialect, in_postgresql)
+        self.tidemark.connection.execute("SET sql_dialect = 'standard'")
+
     def inserts(self, form: str) -> Iterator[Result]:
         for column in COLUMNS:
             check = f"CHECK (v BETWEEN {column.bounds[0]} AND {column.bounds[1]})" if column.bounds else ""
             self.both("DROP TABLE IF EXISTS t")
-            self.both(
+            self.create(
                 f"CREATE TABLE t (ts TIMESTAMP, v {column.declared})",
                 f"CREATE TABLE t (ts timestamptz, v {column.in_postgresql} {check})",
             )
@@ -175,7 +180,7 @@ class Comparison:
         for column in COLUMNS:
             if column.tags:
                 self.both("DROP TABLE IF EXISTS s")
-                self.both(
+                self.create(
                     f"CREATE STABLE s (ts TIMESTAMP, n INT) TAGS (v {column.declared})",
                     f"CREATE TABLE s (ts timestamptz, n int, v {column.in_postgresql}, tbname text)",
                 )

@@ -1,6 +1,6 @@
 //! PostgreSQL's type names and constraints in the table definitions of standard mode.
 //!
-//! A definition that is also valid in the dialect means the same in both modes.
+//! A definition that is also valid in the dialect means the same in both modes, except that `float` has eight bytes here.
 
 use model::{
     Code, DECIMAL_DIGITS_MAX, DataType, Error, Result, SqlDialect, VARCHAR_BYTES_MAX, VARCHAR_TAG_BYTES_MAX,
@@ -48,8 +48,6 @@ const SERIES_WORDS: &[&str] = &[
 /// What the text of a column says beyond its stored definition.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Spelling {
-    /// FLOAT without a precision.
-    pub is_float: bool,
     pub is_date: bool,
     pub is_not_null: bool,
     /// Set for the time, if the table's key is a guess that may not keep all rows apart.
@@ -74,26 +72,26 @@ impl Parser<'_> {
 
     /// Call this before the type is read.
     pub(super) fn spelling(&self) -> Spelling {
-        Spelling {
-            is_float: self.is_standard() && self.at_word("FLOAT") && !self.at_call("FLOAT"),
-            is_date: self.at_word("DATE"),
-            ..Spelling::default()
-        }
+        Spelling { is_date: self.at_word("DATE"), ..Spelling::default() }
     }
 
-    /// Reads a type if the dialect does not spell it so.
+    /// Reads a type unless the dialect reads it in the same way.
     pub(super) fn postgres_type(&mut self, place: TypePlace) -> Result<Option<DataType>> {
         let bytes_max = if place == TypePlace::Tag { VARCHAR_TAG_BYTES_MAX } else { VARCHAR_BYTES_MAX };
         let has_length = self.peek_at(1).kind == TokenKind::LeftParen;
         for word in ["SERIAL", "BIGSERIAL", "SMALLSERIAL"] {
             self.refuse_word(word, "serial", "leave the column out, because the time identifies a row")?;
         }
+        // The dialect has this word too, so it does not count as PostgreSQL's syntax.
+        if !has_length && self.take_word("FLOAT") {
+            return Ok(Some(DataType::Double));
+        }
         let data_type = if let Some((_, data_type)) = ALIASES.iter().find(|(words, _)| self.take_words(words))
         {
             *data_type
         } else if self.take_postgres_timestamp()? {
             DataType::Timestamp
-        } else if has_length && self.take_word("FLOAT") {
+        } else if self.take_word("FLOAT") {
             if self.in_parentheses(Self::integer)? <= 24 { DataType::Float } else { DataType::Double }
         } else if has_length && self.at_word("NUMERIC") {
             self.decimal_type()?
@@ -253,21 +251,12 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Decides the size of FLOAT, and notes what is not as in PostgreSQL. Call this when all columns have been read.
-    pub(super) fn finish_columns(&mut self, columns: &mut [Written]) {
+    /// Call this when the primary key is known.
+    pub(super) fn remark_on_not_null(&mut self, columns: &[Written]) {
         if columns.iter().any(|column| column.spelling.is_not_null && !column.is_key) {
             self.remark(
                 "NOT NULL is enforced only for the primary key: other columns accept NULL".to_owned(),
             );
-        }
-        for column in columns.iter_mut().filter(|column| column.spelling.is_float) {
-            // Programs rely on the four bytes of the dialect, which SHOW CREATE TABLE also prints as FLOAT.
-            if self.has_postgres_syntax {
-                column.data_type = DataType::Double;
-                self.remark("float has eight bytes here, as in PostgreSQL; for four, write real".to_owned());
-            } else {
-                self.remark("FLOAT has four bytes here; for eight, write double precision".to_owned());
-            }
         }
     }
 

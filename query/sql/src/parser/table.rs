@@ -59,7 +59,7 @@ impl Parser<'_> {
         if self.is_standard() {
             self.refuse_word("AS", "CREATE TABLE .. AS", "create the table, then use INSERT INTO .. SELECT")?;
         }
-        let mut columns = self.column_list()?;
+        let columns = self.column_list()?;
         if self.take_word("TAGS") {
             return self.stable_tail(if_not_exists, name, columns);
         }
@@ -67,7 +67,7 @@ impl Parser<'_> {
             // TimescaleDB's newer spelling of `create_hypertable`.
             self.refuse_word("WITH", "CREATE TABLE .. WITH", NO_HYPERTABLES)?;
         }
-        self.finish_columns(&mut columns);
+        self.remark_on_not_null(&columns);
         let is_key_guessed = columns.iter().any(|column| column.spelling.is_guessed_key);
         let columns = Self::check_columns(columns, None)?.0;
         let mut options = self.table_options(false)?;
@@ -91,14 +91,14 @@ impl Parser<'_> {
         &mut self,
         if_not_exists: bool,
         name: ObjectName,
-        mut columns: Vec<Written>,
+        columns: Vec<Written>,
     ) -> Result<Statement> {
         self.expect(TokenKind::LeftParen)?;
-        let mut tags = self.comma_separated(|p| p.column(TypePlace::Tag))?;
+        let tags = self.comma_separated(|p| p.column(TypePlace::Tag))?;
         self.expect(TokenKind::RightParen)?;
         self.refuse_word("BASE", "BASE ON", NO_VIRTUAL_TABLES)?;
-        self.finish_columns(&mut columns);
-        self.finish_columns(&mut tags);
+        self.remark_on_not_null(&columns);
+        self.remark_on_not_null(&tags);
         let (columns, tags) = Self::check_columns(columns, Some(tags))?;
         let options = self.table_options(true)?;
         Ok(Statement::CreateStable { if_not_exists, name, columns, tags, options })
@@ -507,8 +507,8 @@ impl Parser<'_> {
     }
 
     fn added(&mut self, place: TypePlace) -> Result<ColumnSpec> {
-        let mut written = self.column(place)?;
-        self.finish_columns(std::slice::from_mut(&mut written));
+        let written = self.column(place)?;
+        self.remark_on_not_null(std::slice::from_ref(&written));
         check_json(place, written.data_type)?;
         if written.is_key {
             return Err(Error::of(Code::KeyChange));

@@ -55,6 +55,8 @@ fn alter_table_takes_postgresqls_spellings() {
         ("ALTER v SET DATA TYPE double precision", "MODIFY COLUMN v DOUBLE"),
         ("RENAME COLUMN v TO w", "RENAME COLUMN v w"),
         ("RENAME TAG v TO w", "RENAME TAG v w"),
+        ("ALTER COLUMN v TYPE float", "MODIFY COLUMN v DOUBLE"),
+        ("ADD v float", "ADD COLUMN v DOUBLE"),
         ("ADD v integer", "ADD COLUMN v INT"),
         ("ADD TAG v integer", "ADD TAG v INT"),
     ] {
@@ -78,11 +80,11 @@ fn a_key_without_the_time_gets_a_note() {
 }
 
 #[test]
-fn float_keeps_four_bytes_in_a_definition_of_the_dialect() {
-    assert!(same("ts timestamp, v float", "ts TIMESTAMP, v FLOAT").contains("four bytes here"));
-    assert!(
-        same("ts timestamp, v float, w int8", "ts TIMESTAMP, v DOUBLE, w BIGINT").contains("eight bytes")
-    );
+fn float_has_eight_bytes_whatever_else_is_written() {
+    assert_eq!(same("ts timestamp, v float", "ts TIMESTAMP, v DOUBLE"), "");
+    assert_eq!(same("ts timestamp, v float, w int8", "ts TIMESTAMP, v DOUBLE, w BIGINT"), "");
+    same("ts timestamp, id int, v float) TAGS (t float", "ts TIMESTAMP, id INT, v DOUBLE) TAGS (t DOUBLE");
+    same("ts timestamp, id int, v float", "ts TIMESTAMP, id INT, v DOUBLE");
 }
 
 #[test]
