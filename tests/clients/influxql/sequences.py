@@ -59,7 +59,9 @@ def into(random: Random, database: str, _today: int) -> Iterator[Step]:
     chosen = (q for q in queries(seed, dataset, database) if q.text.startswith("SELECT") and not q.is_unordered)
     for index, query in enumerate(itertools.islice(chosen, 20)):
         target = random.choice(["", "", "rollup.", f"{database}.rollup.", f"{database}.."]) + f'"result {index}"'
-        yield Statement(query.kind, query.text.replace(" FROM ", f" INTO {target} FROM ", 1))
+        # The judge sees the field types of earlier results only in their policies and weeks, so those are not read.
+        text = query.text.replace("FROM /.*/", "FROM /^[^r]/")
+        yield Statement(query.kind, text.replace(" FROM ", f" INTO {target} FROM ", 1))
         yield Statement(f"{query.kind}, points", f"SELECT * FROM {target} GROUP BY *")
         yield Statement(f"{query.kind}, types", f"SHOW FIELD KEYS FROM {target}")
 
