@@ -14,7 +14,7 @@ use compute::error::{from_datafusion, to_datafusion};
 use compute::memory::{Budget, QueryMemory, SpillSettings};
 use compute::operator::cooperative::hide_yields;
 use compute::operator::scan::VnodeTable;
-use compute::operator::steps::SmallDrops;
+use compute::operator::steps::Findings;
 use compute::source::{Relation, ScanBounds};
 use compute::tree::PlanTree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -113,8 +113,8 @@ pub struct QueryStream {
     pub memory: QueryMemory,
     /// Batches of the result that operators may hold between each other without having reserved them.
     pub batches_between: usize,
-    /// What INCREASE and RATE have met. It is complete at the end of the stream.
-    pub small_drops: Arc<SmallDrops>,
+    /// What its counters have met. It is complete at the end of the stream.
+    pub findings: Arc<Findings>,
 }
 
 impl fmt::Debug for QueryStream {
@@ -257,7 +257,7 @@ impl Engine {
         let shared = self.dialect.narrow.runtime_env().as_ref().clone();
         let runtime = Arc::new(RuntimeEnv { memory_pool: self.budget.query(), ..shared });
         let session = self.dialect.narrow.session_id().to_owned();
-        let config = prepared.config.as_ref().clone().with_extension(Arc::new(SmallDrops::default()));
+        let config = prepared.config.as_ref().clone().with_extension(Arc::new(Findings::default()));
         let (scalar, higher) = (HashMap::new(), HashMap::new());
         let (aggregate, window) = (HashMap::new(), HashMap::new());
         Arc::new(TaskContext::new(None, session, config, scalar, higher, aggregate, window, runtime))
@@ -322,11 +322,11 @@ impl Engine {
 
     fn start(&self, prepared: &Prepared) -> Result<QueryStream> {
         let Executable { plan, context } = self.executable(prepared, false)?;
-        let (memory, small_drops) = (QueryMemory::of(&context), SmallDrops::of(&context));
+        let (memory, findings) = (QueryMemory::of(&context), Findings::of(&context));
         let batches_between = batches_between(prepared.physical.as_ref());
         let convert = error_converter(prepared.has_standard);
         let stream = named(execute_stream(plan, context).map_err(convert)?, &prepared.columns, convert);
-        Ok(QueryStream { columns: prepared.columns.clone(), stream, memory, batches_between, small_drops })
+        Ok(QueryStream { columns: prepared.columns.clone(), stream, memory, batches_between, findings })
     }
 
     /// The DELETE of exactly the rows that a query over `relation` would return.

@@ -87,18 +87,22 @@ def text_to_number(cluster, node):
 def counters(cluster, node):
     node.sql("CREATE DATABASE metered VGROUPS 1")
     node.sql("CREATE TABLE metered.t (ts TIMESTAMP, v INT)")
-    node.sql("INSERT INTO metered.t VALUES (now - 2s, 100) (now - 1s, 110) (now, 108)")
+    node.sql("INSERT INTO metered.t VALUES (now - 2s, 100) (now - 1s, 110) (now, 10)")
     select = "SELECT _wstart AS ts, INCREASE(v) AS total FROM metered.t INTERVAL(1h)"
     node.sql(f"CREATE STREAM metering TRIGGER AT_ONCE FILL_HISTORY 1 INTO metered.hours AS {select}")
+    node.sql("CREATE TABLE metered.dips (ts TIMESTAMP, v INT)")
+    node.sql("INSERT INTO metered.dips VALUES (now - 2s, 100) (now - 1s, 110) (now, 108)")
     for other in cluster.nodes:
-        assert other.sql("SELECT INCREASE(v) AS total FROM metered.t") == [{"total": 118}]
-        assert other.sql("SELECT CONSUMPTION(v, 50) AS total FROM metered.t") == [{"total": 8}]
+        assert other.sql("SELECT INCREASE(v) AS total FROM metered.t") == [{"total": 20}]
+        assert other.sql("SELECT CONSUMPTION(v, 50) AS total FROM metered.dips") == [{"total": 8}]
+        # The previous release takes a small drop for a reset.
+        assert other.sql("SELECT INCREASE(v) AS total FROM metered.dips") in ([{"total": 8}], [{"total": 118}])
 
     def check():
         for other in cluster.nodes:
             [stream] = other.sql("SHOW metered.STREAMS")
             assert (stream["status"], stream["lag"]) == ("ready", 0)
-            assert "for a reset" in (stream["message"] or "")
+            assert other.sql("SELECT SUM(total) AS total FROM metered.hours") == [{"total": 20}]
 
     eventually(check)
     node.sql("DROP DATABASE metered")

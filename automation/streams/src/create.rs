@@ -25,7 +25,7 @@ impl Streams {
         cx: &StatementContext,
         create: Box<CreateStream>,
     ) -> Result<Outcome> {
-        let create: Arc<CreateStream> = create.into();
+        let create = Arc::new(query::stream::with_stored_side(*create)?);
         let typed_name = create.translation.as_ref().map(|translation| &translation.name);
         let home = typed_name.and_then(|name| named_database(cx, name));
         if let Some(outcome) = self.check_stream_name(session, &create, home)? {

@@ -82,7 +82,7 @@ impl Streams {
         self.engine.metadata().privileges(&session.user).require_owner(&stream.owner)?;
         Outcome::text([
             ("stream_name", vec![stream.name.clone()]),
-            ("create_sql", vec![stream.sql.clone()]),
+            ("create_sql", vec![query::stream::stream_statement(&stream.sql)]),
             ("time_zone", vec![stream.zone.clone()]),
         ])
     }

@@ -90,7 +90,7 @@ impl Streams {
                     of_source(&stream.source_database),
                     Cell::Time(stream.created_ns),
                     stream.id.to_string().into(),
-                    is_own.then_some(stream.sql.as_str()).into(),
+                    is_own.then(|| query::stream::stream_statement(&stream.sql)).as_deref().into(),
                     status(stream).into(),
                     Cell::Null,
                     Cell::Null,
@@ -190,7 +190,7 @@ fn message(stream: &Stream, lag: &Result<u64>, precision: Option<Precision>) -> 
             left_out(progress),
             dated_ahead(&progress.future, show(progress.future.time)),
             finals,
-            show(progress.small_drop).as_deref().map(took_small_drop),
+            show(progress.mixture).as_deref().map(mixed_counters),
         ]),
     }
 }
@@ -221,10 +221,10 @@ fn left_final(finals: &FinalWindows, time: Option<String>) -> Option<String> {
 }
 
 /// `time` is that of the latest such reading.
-fn took_small_drop(time: &str) -> String {
+fn mixed_counters(time: &str) -> String {
     format!(
-        "INCREASE or RATE took a drop of less than 10 % for a reset, the latest at {time}, and counted the whole \
-         reading: for a meter, create the stream with CONSUMPTION(x, limit); COUNTER_EVENT(x) lists the resets"
+        "each table is one counter, but one seems to have the readings of several devices, the latest at {time}, so its \
+         results are wrong: store the column that tells the devices apart as a tag"
     )
 }
 

@@ -26,6 +26,9 @@ pub enum Feature {
     /// A change is answered before its fsync, and its sender asks for the fsync later.
     DeferredSync,
 
+    /// The text of a view or an alert has CLOSED LEFT.
+    ClosedLeft,
+
     /// The mnode lists the copies that transaction blocks have saved.
     SavedCopies,
 
@@ -43,6 +46,7 @@ impl Feature {
             Self::NewerFields => (13, "storing a new kind of metadata"),
             Self::NewerNames => (13, "a new function or rule node"),
             Self::DeferredSync => (13, "an answer before the fsync"),
+            Self::ClosedLeft => (13, "storing CLOSED LEFT"),
             Self::SavedCopies => (13, "finishing a rollback after a crash"),
             Self::RelationWaits => (13, "waiting for the changes of one table"),
             Self::BackupZone => (13, "the time zone in a backup"),

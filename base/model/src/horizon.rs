@@ -47,7 +47,7 @@ pub struct TableHorizon {
 /// The readings before the horizon that the next step of one counter needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LastReadings {
-    /// At most two, in time order.
+    /// In time order: the last one, or for CONSUMPTION the first and the last one of each remembered value.
     pub readings: Vec<StoredReading>,
 }
 

@@ -12,6 +12,7 @@ pub const NEWER_NAMES: NewerNames = NewerNames {
     tdengine_functions: &[],
     standard_functions: &[],
     plan_functions: &[],
+    changed_functions: &["consumption", "counter_event", "increase", "rate"],
     script_functions: &[],
     node_types: &[],
 };
@@ -25,6 +26,9 @@ pub struct NewerNames {
     pub standard_functions: &'static [&'static str],
     /// UDFs and UDAFs that SQL cannot call by their names. One whose parameters or state change needs a new name.
     pub plan_functions: &'static [&'static str],
+    /// Functions to which the previous release gives other results. Stored text may call them, but one node computes all
+    /// their results for a query.
+    pub changed_functions: &'static [&'static str],
     /// Functions and methods of TBEL.
     pub script_functions: &'static [&'static str],
     /// The class and the alias of each rule node.
@@ -38,12 +42,20 @@ impl NewerNames {
         if level.has(Feature::NewerNames) {
             return Vec::new();
         }
-        [self.tdengine_functions, self.standard_functions, self.plan_functions].concat()
+        [self.tdengine_functions, self.standard_functions, self.plan_functions, self.changed_functions]
+            .concat()
     }
 
     /// # Errors
-    /// [`crate::Code::UpgradeNotFinalized`] if `sql` calls a function that cannot be stored at `level`.
+    /// [`crate::Code::UpgradeNotFinalized`] if `sql` has a function or a clause that cannot be stored at `level`.
     pub fn check_sql(&self, level: ClusterLevel, sql: &str, dialect: SqlDialect) -> Result<()> {
+        let words = || sql.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+        let mut pairs = words().zip(words().skip(1));
+        if pairs
+            .any(|(first, next)| first.eq_ignore_ascii_case("closed") && next.eq_ignore_ascii_case("left"))
+        {
+            level.require(Feature::ClosedLeft)?;
+        }
         let names = match dialect {
             SqlDialect::Tdengine => self.tdengine_functions,
             SqlDialect::Standard => self.standard_functions,
@@ -78,7 +90,8 @@ fn require(level: ClusterLevel, newer: Option<&str>) -> Result<()> {
 
 /// Whether `text` has the word `name` before a parenthesis or a comment. It may be in a string: that only delays a
 /// statement until the upgrade is finalized, and one rule then serves SQL and scripts.
-fn calls(text: &str, name: &str) -> bool {
+#[must_use]
+pub fn calls(text: &str, name: &str) -> bool {
     let (text, name) = (text.to_ascii_lowercase(), name.to_ascii_lowercase());
     text.match_indices(&name).any(|(start, _)| {
         let (before, rest) = text.split_at(start);
@@ -101,6 +114,7 @@ mod tests {
         tdengine_functions: &["total"],
         standard_functions: &["rollover"],
         plan_functions: &["sum_v2"],
+        changed_functions: &["avg"],
         script_functions: &["toRoman"],
         node_types: &["math.TbRomanNode", "roman"],
     };
@@ -120,6 +134,13 @@ mod tests {
             check(ClusterLevel::PREVIOUS, sql).unwrap();
         }
         NAMES.check_sql(ClusterLevel::PREVIOUS, "SELECT rollover(v)", SqlDialect::Standard).unwrap_err();
+    }
+
+    #[test]
+    fn closed_left_waits_for_its_level() {
+        let sql = "SELECT INCREASE(v) FROM t INTERVAL(1h)closed\nLEFT";
+        NAMES.check_sql(ClusterLevel::PREVIOUS, sql, SqlDialect::Tdengine).unwrap_err();
+        NAMES.check_sql(ClusterLevel::NEWEST, sql, SqlDialect::Tdengine).unwrap();
     }
 
     #[test]
@@ -151,7 +172,7 @@ mod tests {
 
     #[test]
     fn plans_withhold_functions_only_at_the_previous_level() {
-        assert_eq!(NAMES.withheld_in_plans(ClusterLevel::PREVIOUS), ["total", "rollover", "sum_v2"]);
+        assert_eq!(NAMES.withheld_in_plans(ClusterLevel::PREVIOUS), ["total", "rollover", "sum_v2", "avg"]);
         assert_eq!(NAMES.withheld_in_plans(ClusterLevel::NEWEST), [""; 0]);
     }
 }

@@ -147,7 +147,7 @@ pub struct StreamProgress {
     /// What it has left undone because source rows had expired.
     #[serde(skip)]
     pub finals: FinalWindows,
-    /// The latest reading whose drop of less than 10 % INCREASE or RATE has taken for a reset.
+    /// Only release 0.5.0 sets and reads it.
     #[serde(skip)]
     pub small_drop: Option<i64>,
     /// `None` until the stream has stored its first horizons.
@@ -159,6 +159,9 @@ pub struct StreamProgress {
     /// Whether the stream runs in spite of `last_error`.
     #[serde(skip)]
     pub goes_on: bool,
+    /// The latest time at which a source table had the readings of several counters.
+    #[serde(skip)]
+    pub mixture: Option<i64>,
 }
 
 impl StreamProgress {

@@ -48,7 +48,8 @@ message!(
         small_drop,
         hold,
         final_until,
-        goes_on
+        goes_on,
+        mixture
     }
 );
 message!(ExpiryHold = pb::StreamExpiryHold { until_ns, checked_ns, keep_digest, keep_changed_ns });

@@ -18,8 +18,9 @@ use query::plan::OutputColumn;
 use crate::execution::result_memory::ResultMemory;
 
 /// It names no table or reading, because a view may hide those from the user.
-const SMALL_DROP_NOTE: &str = "INCREASE or RATE took a drop of less than 10 % for a reset, and counted the whole reading; \
-    for a meter use CONSUMPTION(x, limit), and COUNTER_EVENT(x) lists the resets";
+const HANDOVER_NOTE: &str = "a table begins after another of its group has ended, with a reading that fits; each table is \
+    its own counter, so if a tag of the device has changed, the step between the two is missing: store such a value \
+    in a column";
 
 /// The result of one statement.
 #[derive(Debug)]
@@ -72,10 +73,10 @@ impl ResultStream {
     /// Takes the note. The returned function adds what the query has found in its rows by then, so call it after them if
     /// the protocol allows that.
     pub fn take_note(&mut self) -> impl FnOnce() -> String + Send + use<> {
-        let (mut note, small_drops) = (std::mem::take(&mut self.note), Arc::clone(&self.query.small_drops));
+        let (mut note, findings) = (std::mem::take(&mut self.note), Arc::clone(&self.query.findings));
         move || {
-            if small_drops.latest().is_some() {
-                note.extend([if note.is_empty() { "" } else { "\n" }, SMALL_DROP_NOTE]);
+            if findings.has_handover() {
+                note.extend([if note.is_empty() { "" } else { "\n" }, HANDOVER_NOTE]);
             }
             note
         }
@@ -157,7 +158,7 @@ impl Outcome {
             stream: Box::pin(stream),
             memory,
             batches_between: 0,
-            small_drops: Arc::default(),
+            findings: Arc::default(),
         };
         Ok(Self::Rows(ResultStream::new(query)))
     }

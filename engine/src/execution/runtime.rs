@@ -17,7 +17,7 @@ use proto::size::batch_bytes;
 use query::distributed::{Dnodes, WorkerService, is_transient};
 use query::engine::{EngineSettings, QueryRequest, QueryStream};
 use query::memory::{QueryMemory, SpillSettings};
-use query::operator::steps::SmallDrops;
+use query::operator::steps::Findings;
 use query::plan::{DeletePlan, OutputColumn, Plan};
 use query::source::Relation;
 use tokio::runtime::{Builder, Runtime};
@@ -153,7 +153,7 @@ impl QueryRuntime {
                 }
             };
             let ResultStream { query, memory, .. } = result;
-            let QueryStream { columns, mut stream, memory: shared, batches_between, small_drops } = query;
+            let QueryStream { columns, mut stream, memory: shared, batches_between, findings } = query;
             let reserve = |batch: DfResult<RecordBatch>| {
                 let reserved = batch.and_then(|batch| {
                     memory
@@ -171,7 +171,7 @@ impl QueryRuntime {
                 memory: Arc::clone(&memory),
                 shared,
                 batches_between,
-                small_drops,
+                findings,
                 first,
                 is_over: matches!(next, Some(None)),
             };
@@ -196,14 +196,14 @@ impl QueryRuntime {
             Ok(started) => started?,
             Err(_) => return Err(task.failure().await),
         };
-        let Head { columns, schema, memory, shared, batches_between, small_drops, first, is_over } = head;
+        let Head { columns, schema, memory, shared, batches_between, findings, first, is_over } = head;
         if let Some(error) = first.as_ref().and_then(transient_failure) {
             return Err(error.clone());
         }
         let batches = Batches { first, batches, task: (!is_over).then_some(task) };
         let stream = RecordBatchStreamAdapter::new(schema, batches);
         let query =
-            QueryStream { columns, stream: Box::pin(stream), memory: shared, batches_between, small_drops };
+            QueryStream { columns, stream: Box::pin(stream), memory: shared, batches_between, findings };
         Ok(ResultStream { query, memory, note: String::new() })
     }
 
@@ -291,7 +291,7 @@ struct Head {
     memory: Arc<ResultMemory>,
     shared: QueryMemory,
     batches_between: usize,
-    small_drops: Arc<SmallDrops>,
+    findings: Arc<Findings>,
     first: Option<DfResult<RecordBatch>>,
     /// No more batches follow.
     is_over: bool,

@@ -55,7 +55,7 @@ pub(super) fn cast_result(result: ResultStream, described: &[OutputColumn]) -> R
         stream,
         memory: query.memory,
         batches_between: query.batches_between,
-        small_drops: query.small_drops,
+        findings: query.findings,
     };
     Ok(ResultStream { query, memory, note })
 }

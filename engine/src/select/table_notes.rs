@@ -11,7 +11,7 @@ pub(super) fn table_notes(query: &Query, relations: &Relations) -> Vec<String> {
     let all = query.mentions();
     let mut notes = Vec::from_iter(policies_note(query, &all, relation));
     if all.calls.iter().any(|(function, _)| is_counter(function)) {
-        notes.extend(counter_notes(&all, &query.mentions_in_conditions(), schema));
+        notes.extend(skipped_readings_note(&all, &query.mentions_in_conditions(), schema));
     }
     notes
 }
@@ -34,25 +34,15 @@ fn policies_note(query: &Query, all: &Mentions, relation: &Relation) -> Option<S
     ))
 }
 
-fn counter_notes(all: &Mentions, conditions: &Mentions, schema: &TableSchema) -> Vec<String> {
-    let Some((time, columns)) = schema.columns.split_first() else { return Vec::new() };
+fn skipped_readings_note(all: &Mentions, conditions: &Mentions, schema: &TableSchema) -> Option<String> {
     let is_counted = |name: &str| {
         all.calls.iter().any(|(function, column)| is_counter(function) && column.as_deref() == Some(name))
     };
-    let mut names = columns.iter().map(|column| column.name.as_str());
-    let skips = names.find(|name| conditions.columns.contains(*name) && !is_counted(name)).map(|name| {
+    let mut names = schema.columns.iter().skip(1).map(|column| column.name.as_str());
+    names.find(|name| conditions.columns.contains(*name) && !is_counted(name)).map(|name| {
         format!(
             "the condition on {name} only skips readings, so the counter's rise during them still counts; \
              for the rise at each value, use GROUP BY {name}"
         )
-    });
-    let reads_clock = conditions.calls.iter().any(|(_, column)| column.as_ref() == Some(&time.name));
-    let shifts = reads_clock.then(|| {
-        format!(
-            "a counter's rise counts at its later reading, so the reading at 06:00 brings the use before 06:00; \
-             to select hours or days, subtract a millisecond from {} in the condition",
-            time.name
-        )
-    });
-    skips.into_iter().chain(shifts).collect()
+    })
 }

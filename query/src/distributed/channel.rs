@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
 use compute::error::to_datafusion;
-use compute::operator::steps::SmallDrops;
+use compute::operator::steps::Findings;
 use compute::tree::Tree as _;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result as DfResult, internal_datafusion_err, internal_err};
@@ -50,7 +50,7 @@ pub(super) struct Channels {
     dnodes: Arc<dyn Dnodes>,
     worker: Worker,
     collect_metrics: bool,
-    small_drops: Arc<SmallDrops>,
+    findings: Arc<Findings>,
     links: Mutex<BTreeMap<DnodeId, Link>>,
 }
 
@@ -59,9 +59,9 @@ impl Channels {
         dnodes: Arc<dyn Dnodes>,
         worker: Worker,
         collect_metrics: bool,
-        small_drops: Arc<SmallDrops>,
+        findings: Arc<Findings>,
     ) -> Self {
-        Self { dnodes, worker, collect_metrics, small_drops, links: Mutex::default() }
+        Self { dnodes, worker, collect_metrics, findings, links: Mutex::default() }
     }
 }
 
@@ -80,7 +80,7 @@ impl ChannelResolver for Channels {
         Ok(Box::new(Channel {
             target,
             collect_metrics: self.collect_metrics,
-            small_drops: Arc::clone(&self.small_drops),
+            findings: Arc::clone(&self.findings),
         }))
     }
 }
@@ -114,21 +114,17 @@ impl Link {
     }
 
     /// Passes `batches` on, and ends with an error unless the task reports that it is complete.
-    fn checked(self, batches: Batches, small_drops: Arc<SmallDrops>) -> Batches {
-        stream::try_unfold((self, batches, small_drops), |(mut link, mut batches, small_drops)| async move {
+    fn checked(self, batches: Batches, findings: Arc<Findings>) -> Batches {
+        stream::try_unfold((self, batches, findings), |(mut link, mut batches, findings)| async move {
             let next = tokio::select! {
                 biased;
                 next = batches.next() => next,
                 error = &mut link.broken => return Err(to_datafusion(error)),
             };
             match next {
-                Some(Ok(batch)) => Ok(Some((batch, (link, batches, small_drops)))),
+                Some(Ok(batch)) => Ok(Some((batch, (link, batches, findings)))),
                 Some(Err(error)) => {
-                    if let Some(ticks) =
-                        failure::decode(link.dnode, &error).map_err(to_datafusion)?.small_drop
-                    {
-                        small_drops.note(ticks);
-                    }
+                    failure::decode(link.dnode, &error).map_err(to_datafusion)?.add_to(&findings);
                     Ok(None)
                 }
                 None => Err(to_datafusion(failure::lost(link.dnode, "a task ended early"))),
@@ -156,7 +152,7 @@ impl Link {
 struct Channel {
     target: Target,
     collect_metrics: bool,
-    small_drops: Arc<SmallDrops>,
+    findings: Arc<Findings>,
 }
 
 enum Target {
@@ -205,7 +201,7 @@ impl WorkerChannel for Channel {
             Target::Remote(client, link) => {
                 // The request is sent when a stream is first polled.
                 let streams = client.execute_task(headers, request, metrics, context).await?;
-                let checked = |batches: Batches| link.clone().checked(batches, Arc::clone(&self.small_drops));
+                let checked = |batches: Batches| link.clone().checked(batches, Arc::clone(&self.findings));
                 streams.into_iter().map(checked).collect()
             }
         })

@@ -8,7 +8,7 @@ use arrow_schema::{Schema, SchemaRef};
 use compute::error::to_datafusion;
 use compute::function::{Compiled, decode_udaf, decode_udf, encode_udaf, encode_udf};
 use compute::operator::scan::VnodeScan;
-use compute::operator::steps::StepsExec;
+use compute::operator::steps::{Grouping, Steps, StepsExec};
 use compute::source::{RestrictedSource, ScanBounds, TableUids};
 use datafusion::common::{DataFusionError, Result as DfResult, internal_err};
 use datafusion::execution::TaskContext;
@@ -32,6 +32,8 @@ use serde::Serialize;
 const COMPILED: &[u8] = b"compiled";
 /// Precedes the parameters of a [`StepsExec`].
 const STEPS: &[u8] = b"steps:";
+/// Precedes those parameters and a [`Grouping`] other than the default.
+const GROUPED_STEPS: &[u8] = b"grouped steps:";
 /// Precedes the [`ScanBounds`] of the scan that is its input.
 const BOUNDS: &[u8] = b"bounds:";
 /// Precedes the tables to which the scan that is its input is restricted.
@@ -63,7 +65,11 @@ pub(super) fn decode_expr(
 pub(super) fn encode_operator(operator: Arc<dyn ExecutionPlan>) -> DfResult<Vec<u8>> {
     // The library would encode the input of an extension too.
     if let Some(exec) = operator.downcast_ref::<StepsExec>() {
-        return encode_extension(STEPS, exec.steps());
+        let steps = exec.steps();
+        if steps.grouping == Grouping::default() {
+            return encode_extension(STEPS, steps);
+        }
+        return encode_extension(GROUPED_STEPS, &(steps, steps.grouping));
     }
     let converter = Converter::default();
     Ok(PhysicalPlanNode::try_from_physical_plan_with_converter(operator, &Functions, &converter)?
@@ -245,6 +251,10 @@ impl PhysicalExtensionCodec for Functions {
         if let (Some(bounds), [input]) = (bytes.strip_prefix(BOUNDS), inputs) {
             let scan = input.downcast_ref::<VnodeScan>().ok_or_else(|| malformed("bounds without a scan"))?;
             return Ok(Arc::new(scan.bounded(&Arc::new(postcard::from_bytes(bounds).map_err(malformed)?))));
+        }
+        if let (Some(parameters), [input]) = (bytes.strip_prefix(GROUPED_STEPS), inputs) {
+            let (steps, grouping): (Steps, Grouping) = postcard::from_bytes(parameters).map_err(malformed)?;
+            return Ok(StepsExec::over(Arc::clone(input), Steps { grouping, ..steps }));
         }
         let (Some(steps), [input]) = (bytes.strip_prefix(STEPS), inputs) else {
             return Err(malformed("unknown operator"));

@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use compute::operator::steps::{Findings, ReportedEdge};
 use datafusion::common::DataFusionError;
 use model::{Code, DnodeId, Error};
 use serde::{Deserialize, Serialize};
@@ -18,10 +19,28 @@ const ERROR_PREFIX: &str = "tidemark:error:";
 const MESSAGE_CHARS_MAX: usize = 1000;
 
 /// What a complete task has found besides its rows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct End {
-    /// See [`compute::operator::steps::SmallDrops::latest`].
-    pub(super) small_drop: Option<i64>,
+    /// Only release 0.5.0 sets and reads it.
+    small_drop: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mixture: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edges: Option<Vec<ReportedEdge>>,
+}
+
+impl End {
+    pub(super) fn of(findings: &Findings) -> Self {
+        let edges = Some(findings.reported_edges()).filter(|edges| !edges.is_empty());
+        Self { small_drop: None, mixture: findings.mixture(), edges }
+    }
+
+    pub(super) fn add_to(self, findings: &Findings) {
+        if let Some(ticks) = self.mixture {
+            findings.note_mixture(ticks);
+        }
+        findings.note_reported(self.edges.unwrap_or_default());
+    }
 }
 
 /// Whether a query that failed with `error` may succeed once its tables and vgroups are resolved again.

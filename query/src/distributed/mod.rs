@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use compute::memory::Budget;
-use compute::operator::steps::SmallDrops;
+use compute::operator::steps::Findings;
 use compute::source::VnodeSource;
 use datafusion::common::Result as DfResult;
 use datafusion::execution::TaskContext;
@@ -142,7 +142,7 @@ impl Distributor {
         config.set_distributed_user_codec(self.codec.clone());
         let dnodes = Arc::clone(&self.dnodes);
         let channels =
-            channel::Channels::new(dnodes, self.worker.clone(), collect_metrics, SmallDrops::of(&context));
+            channel::Channels::new(dnodes, self.worker.clone(), collect_metrics, Findings::of(&context));
         config.set_distributed_channel_resolver(channels);
         Ok(Executable {
             plan: Arc::new(DistributedExec::new(plan).with_metrics_collection(collect_metrics)),

@@ -6,9 +6,8 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::record_batch::RecordBatch;
 use compute::error::from_datafusion;
-use compute::function::counter::CONSUMPTION;
 use compute::memory::QueryMemory;
-use compute::operator::steps::SmallDrops;
+use compute::operator::steps::Findings;
 use compute::source::{
     RemoteVnode, ScanRequest, Summary, SummedScan, TableChunks, TableListRequest, UnboundVnode, VnodeSource,
 };
@@ -207,9 +206,9 @@ impl IncomingTask {
                 }
             }
         }
-        // A coordinator that lacks CONSUMPTION could not read this either.
-        let is_understood = |_: &i64| !self.dnodes.withheld_functions().contains(&CONSUMPTION);
-        Ok(End { small_drop: SmallDrops::of(&self.context).latest().filter(is_understood) })
+        // While functions are withheld, the coordinator may have the previous release.
+        let is_understood = self.dnodes.withheld_functions().is_empty();
+        Ok(if is_understood { End::of(&Findings::of(&self.context)) } else { End::default() })
     }
 }
 
@@ -276,7 +275,7 @@ impl TaskCodec {
         plan: &BuildPlan<'_>,
     ) -> DfResult<TaskExec> {
         let config = self.config.as_ref().clone().with_batch_size(task.batch_rows.max(1));
-        let context = task_context(config.with_extension(Arc::new(SmallDrops::default())), runtime);
+        let context = task_context(config.with_extension(Arc::new(Findings::default())), runtime);
         let vnode = Arc::new(TaskVnode::default());
         let input = plan(Arc::clone(&vnode) as Arc<dyn VnodeSource>, context.as_ref())?;
         let task = IncomingTask {

@@ -12,6 +12,7 @@ use datafusion::logical_expr::{Expr as DfExpr, lit};
 use model::{Result, SqlDialect};
 use sql::ast::{BinaryOp, Expr};
 
+use crate::binder::clauses::bind_key;
 use crate::binder::groups::Groups;
 use crate::binder::scope::{Role, Scope, ScopeColumn};
 use crate::binder::visit::{any, counter_events, is_counter_event};
@@ -87,7 +88,12 @@ impl Counters {
         if counters.calls.is_empty() {
             return Ok(counters);
         }
-        let (plan, columns) = add_steps(cx, input.plan.clone(), &counters.calls).map_err(from_datafusion)?;
+        // A key with COUNTER_EVENT cannot be bound yet. Other errors are reported with the groups.
+        let keys =
+            input.keys().filter_map(|key| bind_key(&cx.bind, &input.scope, key, &input.items, &[]).ok());
+        let keys = keys.map(|key| key.expr).collect();
+        let (plan, columns) =
+            add_steps(cx, input.plan.clone(), &counters.calls, keys).map_err(from_datafusion)?;
         let mut names = Vec::new();
         let types = counters.calls.iter().flat_map(|(call, _)| call.column_types());
         if let Some(table) = input.scope.tables.last_mut() {

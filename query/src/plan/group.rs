@@ -162,7 +162,7 @@ fn bind_outputs(
     let scope = &input.scope;
     let companion = single_selector(calls).filter(|_| needs_companion(cx, input, groups));
     let mut binder = Binder {
-        range: input.range,
+        range: input.range.shifted(-input.shift_ticks),
         groups: Some(&mut *groups),
         ..Binder::rows(&cx.bind, scope, Clause::Select)
     };

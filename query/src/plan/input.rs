@@ -21,7 +21,10 @@ pub(crate) struct SelectInput<'a> {
     pub(crate) scope: Scope,
     /// WHERE, bound, without its conditions on COUNTER_EVENT.
     pub(crate) filter: Option<DfExpr>,
+    /// Of the stored times.
     pub(crate) range: TimeRange,
+    /// How much earlier the SELECT [reads its rows](super::step_times). Its expressions and INTERVAL already do.
+    pub(crate) shift_ticks: i64,
     /// The query of EXTERNAL_WINDOW.
     pub(crate) external: Option<Planned>,
 }

@@ -29,6 +29,7 @@ mod select;
 mod sequence;
 mod simplify;
 mod standard;
+mod step_times;
 mod steps;
 mod subquery;
 mod union;
@@ -54,6 +55,8 @@ pub(crate) use standard::{
     DistinctToGroups, EqualityKeys, MarkJoins, Parameterized, RowQuery, finish_standard, name_alert_inputs,
     parameterize_standard, plan_row_query, standard_error,
 };
+pub use step_times::shifts_rows;
+pub(crate) use step_times::with_stored_times;
 pub use view::check_view_columns;
 pub(crate) use wide::plan_wide;
 

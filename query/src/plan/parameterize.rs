@@ -20,6 +20,7 @@ use sql::ast::{
 use crate::binder::scope::{ColumnNames, Role, Scope, ScopeColumn, ScopeTable, SourceKind};
 use crate::binder::visit::any;
 use crate::binder::{BindContext, Binder, Clause};
+use crate::plan::step_times::shifts_rows;
 
 /// Removes the parameters from `query` and `relations` and returns them. Only single-table queries have any.
 /// `query` must have no subquery outside FROM.
@@ -34,13 +35,13 @@ pub(crate) fn parameterize(
     if !matches!(select.from, Some(TableRef::Table { .. })) || plan_depends_on_range(select, order_by) {
         return ScanParameters::NONE;
     }
-    let mut time = TimeRange::ALL;
+    let (mut time, shift_ticks) = (TimeRange::ALL, i64::from(shifts_rows(select, order_by)));
     if let Some(times) = timestamp_scope(&relation, select)
         && let Some(filter) = select.filter.take()
     {
         let cx = BindContext::new(session);
         let mut binder = Binder::rows(&cx, &times, Clause::Where);
-        select.filter = extract_time_range(filter, &mut binder, &mut time);
+        select.filter = extract_time_range(filter, &mut binder, shift_ticks, &mut time);
     }
     let mut names = None;
     if matches!(relation.kind, RelationKind::Stable(_)) {
@@ -124,10 +125,16 @@ fn timestamp_scope(relation: &Relation, select: &Select) -> Option<Scope> {
     Some(Scope { tables: vec![table], driving: Some(0), ..Scope::default() })
 }
 
-/// Moves the time bounds of `condition` into `time` and returns the rest.
-fn extract_time_range(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut TimeRange) -> Option<Expr> {
+/// Moves the time bounds of `condition` into `time` and returns the rest. The SELECT reads its rows `shift_ticks` earlier.
+fn extract_time_range(
+    condition: Expr,
+    binder: &mut Binder<'_, '_>,
+    shift_ticks: i64,
+    time: &mut TimeRange,
+) -> Option<Expr> {
     if let Expr::Binary { left, op: BinaryOp::And, right } = condition {
-        return both(extract_time_range(*left, binder, time), extract_time_range(*right, binder, time));
+        let left = extract_time_range(*left, binder, shift_ticks, time);
+        return both(left, extract_time_range(*right, binder, shift_ticks, time));
     }
     let is_simple = match &condition {
         Expr::Binary { left, right, .. } => {
@@ -143,7 +150,8 @@ fn extract_time_range(condition: Expr, binder: &mut Binder<'_, '_>, time: &mut T
         && let Some(bound) = time_range(&bound, &name)
         && bound.exact
     {
-        *time = time.intersect(bound.range);
+        let is_equality = matches!(condition, Expr::Binary { op: BinaryOp::Eq, .. });
+        *time = time.intersect(bound.range.shifted(if is_equality { 0 } else { shift_ticks }));
         return None;
     }
     Some(condition)

@@ -26,6 +26,7 @@ use crate::plan::join::check_where;
 use crate::plan::output::{Planned, Tail, finish};
 use crate::plan::over::plan_over;
 use crate::plan::sequence::{SequenceOrder, plan_sequences};
+use crate::plan::step_times::{shifts_rows, with_stored_times};
 
 /// Plans a SELECT over its planned FROM clause.
 pub(super) fn plan_select(
@@ -37,6 +38,14 @@ pub(super) fn plan_select(
     slimit: Option<Limit>,
 ) -> Result<Planned> {
     let From { mut plan, scope, needs_time_equality, external } = from;
+    let shifted = shifts_rows(select, order_by).then(|| {
+        let mut order_by = order_by.to_vec();
+        let keys = order_by.iter_mut().map(|by| &mut by.expr).collect();
+        (with_stored_times(&cx.bind, &scope, select, keys), order_by)
+    });
+    let (select, order_by) =
+        shifted.as_ref().map_or((select, order_by), |(select, order_by)| (select, order_by.as_slice()));
+    let shift_ticks = i64::from(shifted.is_some());
     let items = expand(&select.items, &scope)?;
     if items.len() > COLUMNS_MAX {
         let detail = format!("{} in the result, at most {COLUMNS_MAX} are allowed", items.len());
@@ -71,8 +80,19 @@ pub(super) fn plan_select(
     {
         return Err(Error::of(Code::NotGroupBy).hint(words::HAVING_HINT));
     }
-    let mut input =
-        SelectInput { select, order_by, limit, slimit, items, plan, scope, filter, range, external };
+    let mut input = SelectInput {
+        select,
+        order_by,
+        limit,
+        slimit,
+        items,
+        plan,
+        scope,
+        filter,
+        range,
+        shift_ticks,
+        external,
+    };
     let aggregates = if grouped { input.aggregate_calls() } else { Vec::new() };
     let counters = Counters::plan(cx, &mut input, &conditions, &aggregates)?;
     plan_interp(cx, &mut input)?;

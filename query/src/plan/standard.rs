@@ -57,6 +57,7 @@ mod select_list;
 mod semi_joins;
 mod series;
 mod source;
+mod step_times;
 mod subqueries;
 mod subquery_order;
 mod sum_quotients;

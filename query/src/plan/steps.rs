@@ -5,6 +5,7 @@
 //!
 //! This must run before the optimizer, which would move conditions on groups below the aggregation.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow_schema::DataType;
@@ -14,7 +15,7 @@ use compute::function::conditional::opaque_operand;
 use compute::function::counter::CounterCall;
 use compute::operator::pushdown::time_range;
 use compute::operator::scan::VnodeTable;
-use compute::operator::steps::{Series, Steps, StepsNode};
+use compute::operator::steps::{Grouping, Series, Steps, StepsNode};
 use compute::source::{ScanColumn, TimeRange};
 use compute::tree::Tree as _;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
@@ -40,17 +41,20 @@ const IN_SUBQUERY: &str =
 /// A call and its FILTER.
 pub(super) type FilteredCall = (CounterCall, Option<Expr>);
 
-/// `plan` with the same rows and more columns. Also returns the columns that each call reads for its result.
+/// `plan` with the same rows and more columns. Also returns the columns that each call reads for its result. `keys`
+/// are what the rows will be grouped by.
 pub(super) fn add_steps(
     cx: &Context<'_>,
     plan: LogicalPlan,
     calls: &[FilteredCall],
+    keys: Vec<Expr>,
 ) -> DfResult<(LogicalPlan, Vec<Vec<Column>>)> {
     let series = calls.iter().map(|(call, _)| Series { counter: call.counter, function: call.function });
-    let steps = Steps { id: cx.unique(), has_tables: false, series: series.collect() };
+    let steps =
+        Steps { id: cx.unique(), has_tables: false, series: series.collect(), grouping: Grouping::default() };
     let values = calls.iter().map(|(call, filter)| (call.value.clone(), filter.clone())).collect();
     let planner = Planner { cx, steps };
-    let plan = planner.descend(plan, Demand { values, conditions: Vec::new() })?;
+    let plan = planner.descend(plan, Demand { values, conditions: Vec::new(), keys })?;
     let columns = planner.columns(&plan)?;
     Ok((plan, columns))
 }
@@ -77,6 +81,7 @@ struct Demand {
     values: Vec<(Expr, Option<Expr>)>,
     /// In the order of their evaluation.
     conditions: Vec<Expr>,
+    keys: Vec<Expr>,
 }
 
 impl Demand {
@@ -102,7 +107,8 @@ impl Demand {
         for (value, filter) in self.values {
             values.push((lower(value)?, filter.map(&mut lower).transpose()?));
         }
-        Ok(Self { values, conditions: self.conditions.into_iter().map(lower).collect::<DfResult<_>>()? })
+        let conditions = self.conditions.into_iter().map(&mut lower).collect::<DfResult<_>>()?;
+        Ok(Self { values, conditions, keys: self.keys.into_iter().map(lower).collect::<DfResult<_>>()? })
     }
 }
 
@@ -233,8 +239,10 @@ impl Planner<'_, '_> {
             input = LogicalPlan::Filter(Filter::try_new(self.cx.bounded(&condition), Arc::new(input))?);
         }
 
-        let steps = Steps { has_tables: table.name.is_some(), ..self.steps.clone() };
+        let (grouping, tags) = table.grouping(&demand.keys);
+        let steps = Steps { has_tables: table.name.is_some(), grouping, ..self.steps.clone() };
         let mut exprs = columns_of(&table.schema);
+        exprs.extend(tags.into_iter().enumerate().map(|(index, tag)| tag.alias(steps.tag_name(index))));
         exprs.push(Expr::Column(table.time.clone()).alias(steps.time_name()));
         exprs.extend(table.name.clone().map(|name| name.alias(steps.table_name())));
         for (index, ((value, filter), series)) in demand.values.into_iter().zip(&steps.series).enumerate() {
@@ -288,12 +296,19 @@ enum Selects {
     Steps,
 }
 
+/// The primary timestamp of `scan`, if that reads the rows of vnodes.
+pub(super) fn time_of(scan: &TableScan) -> Option<Column> {
+    Table::of(scan).map(|table| table.time)
+}
+
 /// The table of the counters.
 struct Table {
     schema: DFSchemaRef,
     /// One for each field of `schema`.
     columns: Vec<ScanColumn>,
     time: Column,
+    /// The column of a composite key.
+    key: Option<ColumnId>,
     /// `tbname`, if the scan reads several tables.
     name: Option<Expr>,
 }
@@ -310,8 +325,28 @@ impl Table {
             schema: Arc::clone(&scan.projected_schema),
             columns: table.columns.clone(),
             time: find(ScanColumn::Column(ColumnId::TIMESTAMP))?,
+            key: table.key,
             name: if table.single { None } else { Some(Expr::Column(find(ScanColumn::Tbname)?)) },
         })
+    }
+
+    /// What `keys` read of this table, and the tags that the result counts.
+    fn grouping(&self, keys: &[Expr]) -> (Grouping, Vec<Expr>) {
+        let read = HashSet::<&Column>::from_iter(keys.iter().flat_map(Expr::column_refs));
+        let (mut grouping, mut tags) = (Grouping::default(), Vec::new());
+        for (column, kind) in self.schema.columns().into_iter().zip(&self.columns) {
+            match *kind {
+                _ if column == self.time || !read.contains(&column) => {}
+                ScanColumn::Column(id) => {
+                    grouping.by_data = true;
+                    grouping.by_key |= Some(id) == self.key;
+                }
+                ScanColumn::Tag(_) => tags.push(Expr::Column(column)),
+                ScanColumn::Tbname => grouping.by_table = true,
+            }
+        }
+        tags.retain(|_| self.name.is_some() && !grouping.by_table);
+        (Grouping { tags: tags.len(), ..grouping }, tags)
     }
 
     /// Whether a row of this table alone determines `expr`.

@@ -6,6 +6,7 @@ use compute::source::{RelationKind, Relations};
 use model::{Error, Precision, Result};
 use sql::ast::{CreateStream, Expr, ObjectName, Select, Window, WindowDuration, any};
 
+use super::closed_side::has_implied_side;
 use super::counters::reading_conditions;
 use super::neighbours::Series;
 use super::outputs::Outputs;
@@ -20,7 +21,7 @@ use super::syntax::{column, pseudo, query};
 use super::{StreamPlan, WindowKind};
 use crate::binder::BindContext;
 use crate::binder::visit::WINDOW_ROWS;
-use crate::plan::{plan, table_scope};
+use crate::plan::{plan, shifts_rows, table_scope, with_stored_times};
 
 /// Analyzes the query of a stream. `relations` has the tables that the query names.
 ///
@@ -33,7 +34,14 @@ pub fn analyze(create: &CreateStream, relations: &Relations, session: &Session) 
     check_aggregates_have_window(written)?;
     let source = source_table(name, alias, relations, session)?;
     let whole = plan(&create.query, relations, session)?;
-    let partitions = Partitions::new(create, written, &source)?;
+    // The queries that a stream makes of this SELECT have its conditions beside ranges of the stored time.
+    let mut create = create.clone();
+    let written = &if shifts_rows(written, &[]) && !has_implied_side(written) {
+        with_stored_times(&source.cx, &source.scope, written, Vec::from_iter(&mut create.subtable))
+    } else {
+        Select { keeps_times: true, ..written.clone() }
+    };
+    let partitions = Partitions::new(&create, written, &source)?;
     check_row_order(written, &source, partitions.merges_tables)?;
     check_interpolation(written, &source, &partitions)?;
     if whole.single_use || source.cx.is_single_use() {

@@ -9,6 +9,7 @@
 
 mod analyze;
 mod child;
+mod closed_side;
 mod counters;
 mod key_tags;
 mod neighbours;
@@ -28,6 +29,7 @@ mod view;
 
 pub use analyze::analyze;
 pub use child::{Child, TagOrigin, is_stream_child};
+pub use closed_side::{stream_statement, with_stored_side};
 pub use counters::CounterSeries;
 pub use ranges::{Cover, Reach, Segment};
 pub use table_group::TableGroup;

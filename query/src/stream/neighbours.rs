@@ -90,7 +90,7 @@ impl StreamPlan {
     }
 
     /// The numbers of all series. A change of their points also changes the windows of the next point. With the rule
-    /// of CONSUMPTION, it reaches up to the third different value other than 0.
+    /// of CONSUMPTION, it reaches up to the 65th different value other than 0.
     #[must_use]
     pub fn series(&self) -> Range<usize> {
         0..self.series.points.len()

@@ -41,14 +41,21 @@ fn a_row_is_in_the_windows_of_the_tick_before_it() {
         ("INTERVAL(2d) SLIDING(1d)", "FILL(NULL)"),
         ("INTERVAL(1n)", ""),
     ] {
-        let select = "SELECT g, _wstart, _wend, COUNT(*), LAST(v), INCREASE(v) FROM s";
-        let rest = "ORDER BY 1, 2";
-        let right = format!(
-            "{select} WHERE ts > {first} AND ts <= {last} PARTITION BY g {window} CLOSED RIGHT {fill} {rest}"
-        );
-        let left =
-            format!("{select} WHERE ts >= {first} AND ts < {last} PARTITION BY g {window} {fill} {rest}");
-        answer(&store, &right, json!(rows(&earlier.query(&left).unwrap())));
+        // With a counter, the range is shifted too.
+        for (value, side, after, before) in [
+            ("SUM(v)", "CLOSED RIGHT", ">", "<="),
+            ("INCREASE(v)", "CLOSED RIGHT", ">=", "<"),
+            ("INCREASE(v)", "", ">=", "<"),
+        ] {
+            let sql = |side: &str, after: &str, before: &str| {
+                format!(
+                    "SELECT g, _wstart, _wend, COUNT(*), LAST(v), {value} FROM s WHERE ts {after} {first} \
+                     AND ts {before} {last} PARTITION BY g {window} {side} {fill} ORDER BY 1, 2"
+                )
+            };
+            let expected = rows(&earlier.query(&sql("CLOSED LEFT", ">=", "<")).unwrap());
+            answer(&store, &sql(side, after, before), json!(expected));
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! CONSUMPTION and COUNTER_EVENT in both SQL modes, and the small drops of INCREASE.
+//! CONSUMPTION and COUNTER_EVENT in both SQL modes, and tables that are not one counter each.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,15 +7,17 @@ use std::sync::atomic::Ordering;
 use arrow::array::AsArray as _;
 use arrow::datatypes::Int64Type;
 use model::horizon::{LastReadings, StoredReading};
-use model::{Code, SqlDialect};
+use model::{ClusterLevel, Code, NEWER_NAMES, SqlDialect};
 use query::ast::Statement;
 use query::engine::QueryRequest;
+use query::operator::steps::Findings;
 use query::source::{ScanBounds, TableBound, TimeRange};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value as Json, json};
 
 use crate::acceptance::{answer, refused};
+use crate::meter::Meter;
 use crate::oracle::rows;
 use crate::store::{Layout, Store};
 
@@ -35,69 +37,53 @@ fn cells(store: &Store, sql: &str) -> Vec<Vec<String>> {
     found.iter().map(|row| row.iter().map(text).collect()).collect()
 }
 
+/// Each case has the minutes between readings, the readings, the limit, INCREASE and CONSUMPTION, and the events. `+n`
+/// stands for so many missing readings.
 #[test]
-fn hourly_readings_with_each_fault() {
-    for (readings, increase, consumption, events) in [
-        ("82600.7 82609.1 82609.0 82617.5", "82625.9", "16.8", "dip"),
-        ("1000 1010 0 1030", "1040", "30", "zero"),
-        ("1000 1010 99999 1030", "100029", "30", "jump return"),
-        ("82600 82610 12000 12010", "12020", "20", "jump"),
-        ("1000 1010 5 15", "25", "25", "reset"),
-        ("1000 1010 65535 65535 1030", "65565", "30", "jump return"),
-        ("1000 1010 1010 1010 1010 1130", "130", "130", ""),
+fn readings_with_each_fault() {
+    for (minutes, readings, limit, totals, events) in [
+        (60, "82600.7 82609.1 82609.0 82617.5", 50, ["16.8", "16.8"], "dip"),
+        (60, "1000 1010 0 1030", 50, ["1040", "30"], "zero"),
+        (60, "1000 1010 99999 1030", 50, ["100029", "30"], "jump return"),
+        (60, "82600 82610 12000 12010", 50, ["12020", "20"], "jump"),
+        (60, "1000 1010 5 15", 50, ["25", "25"], "reset"),
+        (60, "1000 1010 1010 1010 1010 1130", 50, ["130", "130"], ""),
+        (60, "1000 1010 65535 65535 1030", 50, ["65565", "30"], "jump return"),
+        (15, "5000 5010 3340 0 1680 5050 5060", 50, ["8410", "60"], "jump zero jump return"),
+        (60, "1000 1010 700 705 1040", 50, ["1050", "40"], "jump return"),
+        (60, "1000 1010 65535 99999 1040", 50, ["100039", "40"], "jump jump return"),
+        (60, "1000 1010 1090 1100", 50, ["100", "100"], "return"),
+        (60, "1000 1015 1030 1045", 10, ["45", "45"], "jump jump fast"),
+        (
+            60,
+            "0 200 400 600 800 1000 1200 1400 1600",
+            50,
+            ["1600", "1600"],
+            "jump jump jump jump jump jump jump fast",
+        ),
+        (15, "1000 9000 12000 15000 15010", 50, ["14010", "10"], "jump jump jump"),
+        (60, "0 500000 500200 500400", 50, ["500400", "400"], "jump jump fast"),
+        (60, "111 112 +96 20 21", 4, ["22", "22"], "reset"),
+        (60, "400 483 310 340", 1000, ["423", "113"], "jump"),
+        (60, "120 122 120 121", 4, ["1", "1"], "dip"),
     ] {
-        let values = (0..).zip(readings.split(' '));
-        let values =
-            values.map(|(hour, x): (i64, &str)| format!(" ({}, {x}, {x})", T + hour * 60 * MINUTE_MS));
-        let insert = format!("INSERT INTO t VALUES{}", String::from_iter(values));
+        let (mut insert, mut time) = ("INSERT INTO t VALUES".to_owned(), T);
+        for x in readings.split(' ') {
+            let missing = x.strip_prefix('+').map(|count| count.parse::<i64>().unwrap());
+            insert.extend(missing.is_none().then(|| format!(" ({time}, {x}, {x})")));
+            time += missing.unwrap_or(1) * minutes * MINUTE_MS;
+        }
         let mut store =
             Store::with("UTC", &["CREATE TABLE t (ts TIMESTAMP, d DOUBLE, n DECIMAL(9,1))", &insert]);
         for (dialect, x) in MODES.into_iter().flat_map(|dialect| [(dialect, "d"), (dialect, "n")]) {
             store.dialect = dialect;
-            let totals = cells(&store, &format!("SELECT INCREASE({x}), CONSUMPTION({x}, 50) FROM t"));
-            assert_eq!(totals, [[increase, consumption]], "{readings} of {x} in {dialect:?}");
-            let call = format!("COUNTER_EVENT({x}, 50)");
+            let found = cells(&store, &format!("SELECT INCREASE({x}), CONSUMPTION({x}, {limit}) FROM t"));
+            assert_eq!(found, [totals], "{readings} of {x} in {dialect:?}");
+            let call = format!("COUNTER_EVENT({x}, {limit})");
             let found = cells(&store, &format!("SELECT {call} FROM t WHERE {call} IS NOT NULL ORDER BY ts"));
             assert_eq!(found.concat().join(" "), events, "{readings} of {x} in {dialect:?}");
         }
     }
-}
-
-/// A minute and a value.
-type Reading = (i64, i64);
-
-fn fits((from_minute, from): Reading, (to_minute, to): Reading) -> bool {
-    if to >= from {
-        (to - from) * 60 <= LIMIT * (to_minute - from_minute).max(60)
-    } else {
-        from - to <= LIMIT && (from - to) * 10 <= from.abs()
-    }
-}
-
-fn step_between(b: Reading, x: Reading) -> (i64, &'static str) {
-    if fits(b, x) {
-        (x.1 - b.1, if x.1 < b.1 { "dip" } else { "" })
-    } else if x.1 < b.1 && (0..=LIMIT).contains(&x.1) {
-        (x.1, "reset")
-    } else {
-        (0, "jump")
-    }
-}
-
-/// The step and the event of `x`, which is added to the readings that count if it is one of them.
-fn step(counted: &mut Vec<Reading>, x: Reading) -> Option<(i64, &'static str)> {
-    let is_return = |a: Reading, b: Reading| {
-        fits(a, x) && (x.1 < b.1 || (x.1 - a.1).abs() < (x.1 - b.1).abs()) && !(fits(a, b) && fits(b, x))
-    };
-    let step = match *counted.as_slice() {
-        [] => None,
-        [.., b] if x.1 == b.1 => return Some((0, "")),
-        [.., _] if x.1 == 0 => return Some((0, "zero")),
-        [.., a, b] if is_return(a, b) => Some((x.1 - a.1 - step_between(a, b).0, "return")),
-        [.., b] => Some(step_between(b, x)),
-    };
-    counted.push(x);
-    step
 }
 
 /// Meters with faults, whose columns `i`, `d` and `n` have the same readings. Also returns the minute of each row, and
@@ -106,18 +92,27 @@ fn faulty_meters(seed: u64) -> (Store, Vec<(i64, Vec<String>)>) {
     let mut rng = StdRng::seed_from_u64(seed);
     let create = "CREATE STABLE m (ts TIMESTAMP, k INT, i INT, d DOUBLE, n DECIMAL(9,1)) TAGS (no INT)";
     let (mut store, mut expected) = (Store::with("UTC", &[create]), Vec::new());
-    for (table, mut meter) in [0_i64, 1_000, 80_000, -300].into_iter().enumerate() {
+    // The first value, the largest rise, and how rare faults are. The last two are faster than the limit.
+    let meters = [
+        (0_i64, 40_i64, 24_u32),
+        (1_000, 40, 24),
+        (80_000, 40, 90),
+        (-300, 40, 24),
+        (500_000, 900, 90),
+        (0, 900, 200),
+    ];
+    for (table, (mut meter, rise_max, rarity)) in meters.into_iter().enumerate() {
         store.run(&format!("CREATE TABLE t{table} USING m TAGS ({table})")).unwrap();
         let (mut minute, mut shown, mut last) = (0_i64, meter, None::<i64>);
-        let (mut counted, mut insert) = (Vec::new(), format!("INSERT INTO t{table} VALUES"));
-        for _ in 0..60 {
+        let (mut model, mut insert) = (Meter::new(LIMIT), format!("INSERT INTO t{table} VALUES"));
+        for _ in 0..200 {
             let pause_max: i64 = if rng.random_bool(0.05) { 1_200 } else { 90 };
             minute += rng.random_range(1..pause_max);
-            let fault = rng.random_range(0..24_u32);
+            let fault = rng.random_range(0..rarity);
             meter = match fault {
                 0 => rng.random_range(0..20),
                 1 => rng.random_range(0..5_000),
-                _ => meter + rng.random_range(0..40_i64),
+                _ => meter + rng.random_range(0..rise_max),
             };
             shown = match fault {
                 2 | 3 => 0,
@@ -131,10 +126,11 @@ fn faulty_meters(seed: u64) -> (Store, Vec<(i64, Vec<String>)>) {
             let float = if value.is_none() && minute % 2 == 0 { "NaN" } else { exact.as_str() };
             insert += &format!(" ({time}, {minute}, {exact}, {float}, {exact})");
 
-            let stepped = value.and_then(|value| step(&mut counted, (minute, value)));
+            let stepped = value.and_then(|value| model.step(minute, value));
             let amount = stepped.map(|(amount, _)| amount.to_string()).unwrap_or_default();
             let event = stepped.map_or("", |(_, event)| event);
-            let reset = if value.zip(last).is_some_and(|(value, last)| value < last) { "reset" } else { "" };
+            let is_reset = |(value, last): (i64, i64)| value < last && 10 * (last - value) >= last;
+            let reset = if value.zip(last).is_some_and(is_reset) { "reset" } else { "" };
             last = value.or(last);
             let row = format!("{table},{minute},{amount},{amount},{amount},{event},{event},{reset}");
             expected.push((minute, Vec::from_iter(row.split(',').map(str::to_owned))));
@@ -151,7 +147,7 @@ fn answers_equal_a_model() {
         MAX(COUNTER_EVENT(i, 50)) AS e, MAX(COUNTER_EVENT(d, 50)) AS f, MAX(COUNTER_EVENT(n)) AS r";
     let mut events = BTreeSet::new();
     for (seed, batch_rows, layout) in
-        [(1, 3, Layout::Local), (2, 1_000, Layout::Local), (3, 17, Layout::Mixed), (4, 8, Layout::Remote)]
+        [(1, 3, Layout::Local), (3, 1_000, Layout::Mixed), (4, 17, Layout::Remote)]
     {
         let (mut store, all) = faulty_meters(seed);
         events.extend(all.iter().map(|(_, row)| row[5].clone()));
@@ -160,17 +156,16 @@ fn answers_equal_a_model() {
         if layout == Layout::Remote {
             *store.cluster().state.withheld.lock().unwrap() = vec!["consumption", "counter_event"];
         }
-        for (hour, dialect) in [0_i64, 0, 2, 7, 13, 21, 30, 38, 47].into_iter().zip(MODES.into_iter().cycle())
-        {
+        for (hour, dialect) in [0_i64, 47, 140, 190].into_iter().zip(MODES.into_iter().cycle()) {
             store.dialect = dialect;
             let first = format!("'2024-01-{:02} {:02}:00:00'", 1 + hour / 24, hour % 24);
             let sql =
                 format!("SELECT no, k, {calls} FROM m WHERE ts >= {first} GROUP BY no, k ORDER BY 1, 2");
-            let expected = all.iter().filter(|(minute, _)| *minute >= hour * 60).map(|(_, row)| row.clone());
+            let expected = all.iter().filter(|(minute, _)| *minute > hour * 60).map(|(_, row)| row.clone());
             assert_eq!(cells(&store, &sql), Vec::from_iter(expected), "seed {seed} in {dialect:?}: {sql}");
         }
     }
-    assert_eq!(Vec::from_iter(events), ["", "dip", "jump", "reset", "return", "zero"]);
+    assert_eq!(Vec::from_iter(events), ["", "dip", "fast", "jump", "reset", "return", "zero"]);
 }
 
 /// Table `a` dips at 3000 and has a zero at 4000, `b` only rises, and `c` has no rows.
@@ -211,7 +206,7 @@ fn an_event_is_a_value_in_every_clause() {
     }
     store.dialect = SqlDialect::Tdengine;
     let counts = "SELECT g, COUNT(COUNTER_EVENT(v)), CONSUMPTION(v, 50) FROM m GROUP BY g ORDER BY g";
-    answer(&store, counts, json!([[1, 2, 20], [2, 0, 4], [3, 0, null]]));
+    answer(&store, counts, json!([[1, 1, 20], [2, 0, 4], [3, 0, null]]));
     answer(&store, "SELECT COUNT(COUNTER_EVENT(v, 50)) FROM a COUNT_WINDOW(3)", json!([[1], [1]]));
 }
 
@@ -249,30 +244,86 @@ fn a_delete_by_event_is_refused_with_a_remedy() {
     assert!(error.help().contains("by its timestamp"), "{error}");
 }
 
-fn small_drop(store: &Store, sql: &str) -> Option<i64> {
+/// What a query has found once it is complete. That of a stream has bounds.
+fn findings(store: &Store, sql: &str, is_stream: bool) -> Arc<Findings> {
     let Ok(Statement::Query(query)) = store.parse(sql) else { panic!("not a query: {sql}") };
-    let relations = store.relations(&query).unwrap();
-    let request = QueryRequest { query: *query, relations, session: store.session.clone(), bounds: None };
+    let (relations, session) = (store.relations(&query).unwrap(), store.session.clone());
+    let bounds = is_stream.then(|| Arc::new(ScanBounds::within(TimeRange::ALL)));
+    let request = QueryRequest { query: *query, relations, session, bounds };
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
         let stream = store.engine.answer(request).await.unwrap();
-        let small_drops = Arc::clone(&stream.small_drops);
+        let findings = Arc::clone(&stream.findings);
         stream.collect().await.unwrap();
-        small_drops.latest()
+        findings
     })
 }
 
 #[test]
-fn a_query_learns_of_a_small_drop_on_any_node() {
-    for layout in [Layout::Local, Layout::Remote] {
-        let mut store = meters();
+fn a_table_with_several_meters_fails_a_query_and_is_noted_for_a_stream() {
+    // In `turns`, two meters take turns, and `one` is a single meter that is far above its limit.
+    let turns = (0..70)
+        .map(|n| format!("({}, {}, {}, {})", n * 1_000, n % 2, 5_000 + n % 2 * 4_000 + n, 5_000 + n * 90));
+    for (layout, dialect) in [Layout::Local, Layout::Remote].into_iter().zip(MODES) {
+        let mut store = Store::with(
+            "UTC",
+            &[
+                "CREATE TABLE keyed (ts TIMESTAMP, device INT PRIMARY KEY, v INT, w INT)",
+                "INSERT INTO keyed VALUES (1000, 1, 5, 5) (3000, 1, 8, NULL) (3000, 2, 11, 7)",
+                "CREATE TABLE plain (ts TIMESTAMP, device INT, turns INT, one INT)",
+                &format!("INSERT INTO plain VALUES {}", String::from_iter(turns.clone())),
+            ],
+        );
+        store.set_batch_rows(2);
         store.distribute(layout);
-        for (sql, expected) in [
-            ("SELECT INCREASE(v) FROM m", Some(3000)),
-            ("SELECT INCREASE(v) FROM m WHERE ts >= 3000", Some(3000)),
-            ("SELECT INCREASE(v) FROM m WHERE ts > 3000", None),
-            ("SELECT CONSUMPTION(v, 50), COUNT(COUNTER_EVENT(v)) FROM m", None),
+        store.dialect = dialect;
+        for (sql, is_mixed) in [
+            ("SELECT INCREASE(v) FROM keyed", true),
+            ("SELECT RATE(v) FROM keyed", true),
+            ("SELECT device, INCREASE(w) FROM keyed GROUP BY 1", true),
+            ("SELECT INCREASE(w) FROM keyed", false),
+            ("SELECT INCREASE(v) FROM keyed WHERE device = 1", false),
+            ("SELECT COUNTER_EVENT(v, 50) FROM keyed", false),
+            ("SELECT device, CONSUMPTION(turns, 50) FROM plain GROUP BY device", true),
+            ("SELECT device, CONSUMPTION(one, 50) FROM plain GROUP BY device", false),
+            ("SELECT CONSUMPTION(turns, 50) FROM plain", false),
         ] {
-            assert_eq!(small_drop(&store, sql), expected, "{layout:?}: {sql}");
+            let error = store.query(sql).err();
+            assert_eq!(error.is_some(), is_mixed, "{sql}: {error:?}");
+            assert!(error.is_none_or(|error| error.help().contains("as a tag")), "{sql}");
+            assert_eq!(findings(&store, sql, true).mixture().is_some(), is_mixed, "{layout:?}: {sql}");
+        }
+    }
+}
+
+#[test]
+fn a_query_learns_of_a_counter_that_goes_on_in_another_table() {
+    for (layout, dialect) in [Layout::Local, Layout::Remote].into_iter().zip(MODES) {
+        // Meter 1 has got a new firmware, 2 was exchanged, and the tables of 3 overlap.
+        let mut store = Store::with(
+            "UTC",
+            &[
+                "CREATE STABLE m (ts TIMESTAMP, v INT) TAGS (meter INT, firmware INT)",
+                "CREATE TABLE a USING m TAGS (1, 1) b USING m TAGS (1, 2) c USING m TAGS (2, 1) \
+                 d USING m TAGS (2, 2) e USING m TAGS (3, 1) f USING m TAGS (3, 2)",
+                "INSERT INTO a VALUES (1000, 1000) (2000, 1010) b VALUES (3000, 1020) (4000, 1030) \
+                 c VALUES (1000, 5000) (2000, 5010) d VALUES (3000, 12) (4000, 20) \
+                 e VALUES (1000, 700) (3000, 710) f VALUES (3000, 715) (4000, 720)",
+            ],
+        );
+        store.set_batch_rows(1);
+        store.distribute(layout);
+        store.dialect = dialect;
+        for (rest, is_found) in [
+            ("", true),
+            ("GROUP BY meter", true),
+            ("WHERE meter > 1 GROUP BY meter", false),
+            ("GROUP BY meter, firmware", false),
+            ("GROUP BY tbname", false),
+        ] {
+            for call in ["CONSUMPTION(v, 50)", "INCREASE(v)"] {
+                let sql = format!("SELECT {call} FROM m {rest}");
+                assert_eq!(findings(&store, &sql, false).has_handover(), is_found, "{layout:?}: {sql}");
+            }
         }
     }
 }
@@ -291,7 +342,7 @@ fn stored_readings_replace_the_rows_before_a_horizon_on_any_node() {
             // The refusal of the first plan tells the encoding.
             store.query("SELECT v FROM m").ok();
         }
-        for (filter, expected) in [("", 34), ("WHERE ts >= 2000", 34), ("WHERE ts >= 4000", 12)] {
+        for (filter, expected) in [("", 34), ("WHERE ts >= 1500", 34), ("WHERE ts >= 4000", 12)] {
             let sql = format!("SELECT CONSUMPTION(v, 50) FROM m {filter}");
             let Ok(Statement::Query(query)) = store.parse(&sql) else { panic!("not a query: {sql}") };
             let (relations, session) = (store.relations(&query).unwrap(), store.session.clone());
@@ -307,14 +358,12 @@ fn stored_readings_replace_the_rows_before_a_horizon_on_any_node() {
 }
 
 #[test]
-fn a_node_of_the_previous_release_gets_only_what_it_knows() {
+fn a_node_of_the_previous_release_computes_no_steps() {
     let mut store = meters();
     store.distribute(Layout::Remote);
-    *store.cluster().state.withheld.lock().unwrap() = vec!["consumption", "counter_event"];
-    for (call, is_sent) in [("INCREASE(v)", true), ("CONSUMPTION(v, 50)", false), ("COUNTER_EVENT(v)", false)]
-    {
+    *store.cluster().state.withheld.lock().unwrap() = NEWER_NAMES.withheld_in_plans(ClusterLevel::PREVIOUS);
+    for call in ["SUM(v)", "INCREASE(v)", "RATE(v)", "CONSUMPTION(v, 50)", "COUNTER_EVENT(v)"] {
         let plan = store.explain(&format!("SELECT {call} FROM m")).join("\n");
-        assert_eq!(plan.contains("Network"), is_sent, "{plan}");
+        assert_eq!(plan.contains("Network"), call == "SUM(v)", "{plan}");
     }
-    assert_eq!(small_drop(&store, "SELECT INCREASE(v) FROM m"), None);
 }

@@ -146,7 +146,8 @@ fn counters_close_windows_on_the_right_unless_an_option_says_otherwise() {
     let store = store();
     for (options, value, closes_right) in [
         ("", "sum(i)", false),
-        ("", "rate(i) * 2", true),
+        ("", "rate(i) * 2", false),
+        ("", "consumption(i, 5) * 2", true),
         ("WITH (closed = 'left')", "increase(i)", false),
         ("WITH (closed = 'right')", "sum(i)", true),
     ] {
@@ -213,13 +214,13 @@ fn what_has_no_exact_translation_is_refused_by_name() {
 }
 
 #[test]
-fn a_key_from_the_time_keeps_a_counters_windows_closed_left() {
-    for (key, closes_right) in
-        [("site", true), ("TO_CHAR(ts, 'hh24') < '14'", false), ("WEEKDAY(_rowts)", false)]
+fn a_key_from_the_time_does_not_change_the_side_of_a_counters_windows() {
+    for (key, side) in [("TO_CHAR(ts, 'hh24') < '14'", ""), ("WEEKDAY(_rowts)", ""), ("site", "CLOSED LEFT")]
     {
-        let query =
-            format!("AS SELECT _wstart, INCREASE(b) AS n FROM s PARTITION BY {key} AS k INTERVAL(1d, 6h)");
-        assert_eq!(translated(&store(), &query).unwrap().plan.closes_right(), closes_right, "{key}");
+        let query = format!(
+            "AS SELECT _wstart, INCREASE(b) AS n FROM s PARTITION BY {key} AS k INTERVAL(1d, 6h) {side}"
+        );
+        assert_eq!(translated(&store(), &query).unwrap().plan.closes_right(), side.is_empty(), "{key}");
     }
 }
 

@@ -22,6 +22,10 @@ const STATEMENTS_WITH_NEW_COLUMNS: [&str; 6] = [
     "SELECT * FROM information_schema.ins_tables",
 ];
 
+/// An upgrade recomputes counters in the background, so a test of its own waits for these answers.
+const STATEMENTS_ON_COUNTERS: [&str; 2] =
+    ["SELECT ts, used, increased FROM billed_", "SELECT message, CAST(final_until AS BIGINT) FROM"];
+
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];
 
@@ -67,7 +71,10 @@ impl Fixture {
     /// Like [`Self::assert_answers`], for another file of answers.
     pub fn assert_answers_in(&self, file: &str, server: &Server, command: &str) {
         let answers = self.read(file);
-        let cases: Vec<_> = answers.split("$\t").filter(|case| case.starts_with(command)).collect();
+        let is_repeated = |case: &&str| {
+            case.starts_with(command) && !STATEMENTS_ON_COUNTERS.iter().any(|sql| case.contains(sql))
+        };
+        let cases: Vec<_> = answers.split("$\t").filter(is_repeated).collect();
         assert!(!cases.is_empty(), "no recorded answers of {command}");
         for batch in cases.chunks(CONCURRENT_COMMANDS) {
             std::thread::scope(|scope| {

@@ -19,9 +19,7 @@ async fn a_condition_that_does_not_select_a_counters_steps_gets_a_note() {
     for (dialect, rest, expected) in [
         (Tdengine, "FROM c WHERE status = 2", "GROUP BY status"),
         (Standard, "FILTER (WHERE status = 2) FROM c", "GROUP BY status"),
-        (Tdengine, "FROM c WHERE TO_CHAR(ts, 'hh24') >= '06'", "subtract a millisecond"),
-        (Standard, "FROM c WHERE extract(hour FROM ts) >= 6", "subtract a millisecond"),
-        (Tdengine, "FROM c WHERE TO_CHAR(ts - 1a, 'hh24') >= '06'", ""),
+        (Tdengine, "FROM c WHERE TO_CHAR(ts, 'hh24') >= '06'", ""),
         (Tdengine, "FROM c WHERE parts > 0 AND line = 1 AND ts > NOW - 1d GROUP BY status", ""),
     ] {
         let note = note(&f, dialect, &format!("SELECT INCREASE(parts) {rest}")).await;

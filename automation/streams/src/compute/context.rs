@@ -65,8 +65,8 @@ pub(super) struct Context<'a> {
     pub must_repeat: bool,
     /// A window that ends earlier has only history that the stream was not asked to fill in.
     pub history_before: i64,
-    /// See [`model::stream::StreamProgress::small_drop`].
-    pub small_drop: Option<i64>,
+    /// See [`model::stream::StreamProgress::mixture`].
+    pub mixture: Option<i64>,
     /// Why a result was not stored.
     pub skipped: Option<Error>,
     /// How many were not.

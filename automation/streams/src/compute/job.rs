@@ -268,7 +268,7 @@ impl Job {
             }
             gathered.take_selected(&batch)?;
         }
-        cx.small_drop = cx.small_drop.max(result.query.small_drops.latest());
+        cx.mixture = cx.mixture.max(result.query.findings.mixture());
         gathered.finish()
     }
 

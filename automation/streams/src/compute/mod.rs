@@ -114,8 +114,8 @@ pub(crate) struct Computation {
     has_orphans: bool,
     /// Whether a result was not stored since the target's schema last changed.
     has_skipped: bool,
-    /// See [`StreamProgress::small_drop`].
-    small_drop: Option<i64>,
+    /// See [`StreamProgress::mixture`].
+    mixture: Option<i64>,
     /// Whether a future row or a wrong clock may have moved the watermark.
     is_watermark_ahead: bool,
     is_review_due: bool,
@@ -192,7 +192,7 @@ impl Computation {
                 queue: VecDeque::new(),
                 has_orphans: false,
                 has_skipped: false,
-                small_drop: stream.progress.small_drop,
+                mixture: stream.progress.mixture,
                 is_watermark_ahead: false,
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
@@ -295,7 +295,8 @@ impl Computation {
         self.worker.schedule.save(progress);
         progress.finals.clone_from(&self.finals);
         self.expiry.save(&mut progress.finals);
-        progress.small_drop = self.small_drop;
+        progress.mixture =
+            self.mixture.filter(|_| self.engine.metadata().level().has(model::Feature::NewerFields));
         progress.goes_on = progress.last_error.is_some();
         (progress.hold, progress.final_until) = (self.finality.hold(), self.final_until);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());

@@ -1,17 +1,18 @@
 //! A search for the nearest point of each series, from given times of several tables.
 //!
-//! In a series of CONSUMPTION, a change alters the steps up to the third different value after it. There the search goes on
+//! In a series of CONSUMPTION, a change alters the steps up to the 65th different value after it. There the search goes on
 //! to that value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use query::function::counter::REMEMBERED_VALUES;
 use query::source::TimeRange;
 
 use super::ranges::range;
 
 /// The different values whose steps a change can alter. A 0 does not count, because CONSUMPTION skips it.
-const VALUES_REACHED: usize = 3;
+const VALUES_REACHED: usize = REMEMBERED_VALUES + 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
@@ -96,12 +97,16 @@ impl Found {
     fn note_value(&mut self, position: i64, value: f64) {
         self.note(position);
         self.farthest = self.farthest.max(Some(position));
-        match self.values.iter_mut().find(|(_, known)| *known == value) {
-            Some((first, _)) => *first = position.min(*first),
-            None if value == 0.0 => {}
-            None => self.values.push((position, value)),
+        let is_beyond = self.values.get(VALUES_REACHED - 1).is_some_and(|(last, _)| *last <= position);
+        if is_beyond || value == 0.0 {
+            return;
         }
-        self.values.sort_unstable_by_key(|(first, _)| *first);
+        match self.values.iter().position(|(_, known)| *known == value) {
+            Some(index) if self.values.get(index).is_some_and(|(first, _)| *first <= position) => return,
+            Some(index) => _ = self.values.remove(index),
+            None => {}
+        }
+        self.values.insert(self.values.partition_point(|(first, _)| *first < position), (position, value));
         self.values.truncate(VALUES_REACHED);
     }
 
@@ -231,18 +236,19 @@ mod tests {
     }
 
     #[test]
-    fn a_search_with_values_goes_on_to_the_third_different_one() {
+    fn a_search_with_values_goes_on_to_the_65th_different_one() {
         let goal = Goal { side: Side::After, series: 1, limit: i64::MAX, max_time: Some(9_000) };
         let mut search = Nearest::new(goal, [(Arc::from("a"), 0), (Arc::from("b"), 0)]);
-        assert_eq!(search.next_round(Some(10)), round(range(1, 10), &["a", "b"], &[0]));
-        for (ticks, value) in [(9, 4.0), (8, 3.0), (7, 3.0), (5, 2.0), (4, 0.0), (3, 1.0), (2, 1.0)] {
-            search.note_value("a", 0, ticks, value);
-            search.note_value("b", 0, ticks, f64::min(value, 2.0));
+        assert_eq!(search.next_round(Some(200)), round(range(1, 200), &["a", "b"], &[0]));
+        // A 0, and then each value twice.
+        for ticks in (1..200_i32).rev() {
+            search.note_value("a", 0, ticks.into(), (ticks / 2).into());
+            search.note_value("b", 0, ticks.into(), (ticks / 2).min(64).into());
         }
-        assert_eq!(search.next_round(None), round(range(11, i64::MAX), &["b"], &[0]));
+        assert_eq!(search.next_round(None), round(range(201, i64::MAX), &["b"], &[0]));
         search.note_value("b", 0, 500, 0.0);
         let reached = Vec::from_iter(search.into_points().iter().map(|point| (point.ticks, point.reach)));
-        assert_eq!(reached, [(2, 7), (2, 500)]);
+        assert_eq!(reached, [(1, 130), (1, 500)]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Finds the rows next to a change or a window, for counters, and for TWA and ELAPSED with INTERVAL.
 //!
-//! A change also affects the windows of its table's next point in each series, and for CONSUMPTION those up to the third
+//! A change also affects the windows of its table's next point in each series, and for CONSUMPTION those up to the 65th
 //! different value. With interpolation, it affects those of the previous point too, and a query must read the points on
 //! both sides of its windows.
 

@@ -92,7 +92,7 @@ impl Computation {
             target_uid: target.uid,
             target_keep,
             history_before: self.worker.schedule.min_time().unwrap_or(i64::MIN),
-            small_drop: self.small_drop,
+            mixture: self.mixture,
             skipped: None,
             skipped_results: 0,
             wider_tag: None,
@@ -116,7 +116,7 @@ impl Computation {
                 self.causes = Causes::default();
             }
         }
-        self.small_drop = cx.small_drop;
+        self.mixture = cx.mixture;
         self.has_skipped |= cx.skipped.is_some();
         self.worker.schedule.ignored.skipped_results += cx.skipped_results as u64;
         Ok(Step { rows: report.written_rows, skipped: cx.skipped })

@@ -41,21 +41,21 @@ async fn a_change_reaches_the_window_of_the_next_reading() {
         "a INTERVAL(1h)",
     ] {
         let f = Fixture::new().await;
-        f.write_readings("a", &[(0, 10), (1, 11), (100_000, 50)]).await;
+        f.write_readings("a", &[(1, 10), (2, 11), (100_000, 50)]).await;
         let select = format!("SELECT _wstart AS w, INCREASE(v) AS total FROM {rest}");
         f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE FILL_HISTORY 1 INTO r AS {select}")).await;
         f.expect_totals(&["1", "39"]).await;
-        f.write_readings("a", &[(2, 15)]).await;
+        f.write_readings("a", &[(3, 15)]).await;
         f.expect_totals(&["5", "35"]).await;
-        f.write_readings("a", &[(2, 20)]).await;
+        f.write_readings("a", &[(3, 20)]).await;
         f.expect_totals(&["10", "30"]).await;
-        f.delete_minute("s", 2).await;
+        f.delete_minute("s", 3).await;
         f.expect_totals(&["1", "39"]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_of_consumption_reaches_the_third_different_value() {
+async fn a_change_of_consumption_reaches_past_the_next_values() {
     for rest in ["s PARTITION BY tbname INTERVAL(1h)", "s SESSION(ts, 30m)"] {
         let f = Fixture::new().await;
         f.write_readings("a", &[(0, 1_000), (240, 1_010), (300, 0), (360, 99_999), (420, 1_200)]).await;
@@ -71,40 +71,62 @@ async fn a_change_of_consumption_reaches_the_third_different_value() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_small_drop_that_increase_takes_for_a_reset_is_reported() {
-    let f = Fixture::new().await;
-    let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s INTERVAL(1h)";
-    f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE INTO r AS {select}")).await;
-    let cx = f.engine.context(Some("d".into()), Zone::UTC);
-    // A reset, a small drop, and a rise after a restart.
-    for (rows, totals, is_reported) in [
-        (&[(0, 1_000), (1, 900)][..], &["900"][..], false),
-        (&[(2, 899)][..], &["1799"][..], true),
-        (&[(600, 900)][..], &["1799", "1"][..], true),
-    ] {
-        f.write_readings("a", rows).await;
-        f.expect_totals(totals).await;
-        let message = f.sql("SELECT `message` FROM information_schema.ins_streams").await.concat();
-        assert_eq!(message.contains("for a reset, the latest at"), is_reported, "{message}");
+async fn a_reading_on_the_hour_counts_before_it_unless_windows_are_closed_left() {
+    for (side, totals, shown) in [("", "35", " CLOSED RIGHT"), (" CLOSED LEFT", "15", " CLOSED LEFT")] {
+        let f = Fixture::new().await;
+        f.write_readings("a", &[(0, 100), (60, 110), (90, 115), (120, 145)]).await;
+        let (first, end) = (START_MS + 60 * MINUTE_MS, START_MS + 120 * MINUTE_MS);
+        let create = format!(
+            "CREATE STREAM st TRIGGER AT_ONCE FILL_HISTORY 1 INTO r AS SELECT _wstart AS w, INCREASE(v) AS total \
+             FROM s WHERE ts >= {first} AND ts < {end} INTERVAL(1h)"
+        );
+        f.sql(&format!("{create}{side}")).await;
+        f.expect_totals(&[totals]).await;
+        let statement = f.column(&f.root, "SHOW CREATE STREAM st", 1).await.unwrap();
+        assert_eq!(statement, [format!("{create}{shown}")]);
+    }
+}
 
-        let Outcome::Rows(mut result) = f.engine.execute(&f.root, &cx, select).await.unwrap() else {
-            panic!("no rows")
-        };
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_with_several_meters_is_reported() {
+    let f = Fixture::new().await;
+    f.sql("CREATE TABLE keyed (ts TIMESTAMP, device INT PRIMARY KEY, v INT)").await;
+    let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM keyed INTERVAL(1h)";
+    f.sql(&format!("CREATE STREAM st TRIGGER AT_ONCE INTO r AS {select}")).await;
+    for (rows, total, is_reported) in
+        [("(@1s, 1, 10) (@2s, 1, 15)", "5", false), ("(@2s, 2, 90)", "80", true)]
+    {
+        f.sql(&format!("INSERT INTO keyed VALUES {}", rows.replace('@', &format!("{START_MS} + ")))).await;
+        f.expect_totals(&[total]).await;
+        let message = f.sql("SELECT `message` FROM information_schema.ins_streams").await.concat();
+        assert_eq!(message.contains("several devices"), is_reported, "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_says_that_a_counter_goes_on_in_another_table() {
+    let f = Fixture::new().await;
+    f.write_readings("a", &[(1, 1_000), (2, 1_010)]).await;
+    let cx = f.engine.context(Some("d".into()), Zone::UTC);
+    for (first, is_noted) in [(5, false), (1_020, true)] {
+        f.write_readings("b", &[(3, first)]).await;
+        let outcome = f.engine.execute(&f.root, &cx, "SELECT CONSUMPTION(v, 50) FROM s GROUP BY k").await;
+        let Outcome::Rows(mut result) = outcome.unwrap() else { panic!("no rows") };
         let note = result.take_note();
         result.query.collect().await.unwrap();
-        assert_eq!(note().contains("CONSUMPTION"), is_reported);
+        assert_eq!(note().contains("begins after another"), is_noted);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_neighbour_survives_a_restart() {
     let f = Fixture::new().await;
-    f.write_readings("a", &[(0, 10), (1, 11), (600, 50)]).await;
+    f.write_readings("a", &[(1, 10), (2, 11), (601, 50)]).await;
     let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
     f.sql(&format!("CREATE STREAM st TRIGGER MAX_DELAY 1h FILL_HISTORY 1 INTO r AS {select}")).await;
     f.expect_totals(&["1", "39"]).await;
     // The window of the next reading is open, so it still waits at the checkpoint.
-    f.write_readings("a", &[(2, 15)]).await;
+    f.write_readings("a", &[(3, 15)]).await;
     f.run_streams().await;
     f.expect_totals(&["5", "35"]).await;
 }
@@ -113,7 +135,8 @@ async fn a_delayed_neighbour_survives_a_restart() {
 async fn late_readings_count_with_the_default_options() {
     let f = Fixture::new().await;
     f.write_readings("a", &[(-600, 1), (-500, 4)]).await;
-    let select = "SELECT _wstart AS w, INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)";
+    let select =
+        "SELECT _wstart AS w, INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h) CLOSED LEFT";
     f.sql(&format!("CREATE STREAM st INTO r AS {select}")).await;
     // The first window has the step from the history.
     f.write_readings("a", &[(0, 10), (180, 40)]).await;
@@ -155,7 +178,7 @@ async fn hours_add_up_to_days_across_a_clock_change() {
     f.write_readings("a", &readings).await;
     let berlin = f.engine.context(Some("d".into()), Zone::parse("Europe/Berlin").unwrap());
     for (target, rest) in [
-        ("hours", "INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h)"),
+        ("hours", "INCREASE(v) AS total FROM s PARTITION BY tbname INTERVAL(1h) CLOSED LEFT"),
         ("r", "SUM(total) AS total FROM hours INTERVAL(1d)"),
     ] {
         let sql = format!(

@@ -11,6 +11,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("Call::DeleteUnsynced", Some(Feature::DeferredSync)),
     ("Call::Sync", Some(Feature::DeferredSync)),
     ("Call::ChangeUnsynced", Some(Feature::DeferredSync)),
+    ("End::edges", Some(Feature::NewerNames)),
+    ("End::mixture", Some(Feature::NewerNames)),
     ("Open::UnsyncedWrites", Some(Feature::DeferredSync)),
     ("MetadataChange::SavedCopies", Some(Feature::SavedCopies)),
     ("Listing::zone", Some(Feature::BackupZone)),

@@ -22,7 +22,8 @@ use crate::error::from_datafusion;
 use crate::expr::{Ty, Typed};
 use rate::Rate;
 
-pub use previous::{Previous, Reading, Rule};
+pub(crate) use previous::{Previous, Remembered};
+pub use previous::{REMEMBERED_VALUES, Reading, Rule};
 
 /// The SQL name of the sum of the steps.
 pub const INCREASE: &str = "increase";
@@ -49,6 +50,12 @@ pub(super) fn register(registry: &mut Registry) {
 /// Whether the function `name` is an aggregate of steps.
 pub fn is_counter(name: &str) -> bool {
     matches!(name, INCREASE | RATE | CONSUMPTION)
+}
+
+/// Whether a SELECT with the function `name` reads each row one tick earlier, because a step belongs to the instant before
+/// its reading.
+pub fn shifts_times(name: &str) -> bool {
+    matches!(name, INCREASE | CONSUMPTION)
 }
 
 /// The error for a call with OVER.
@@ -113,13 +120,6 @@ impl CounterFunction {
     pub(crate) fn column_type(self, counter: Counter) -> Ty {
         if self == Self::Event { Ty::plain(EVENT_TYPE) } else { counter.step_type() }
     }
-
-    /// The type of the sum of its steps over readings of `data_type`. `None` if they are no numbers.
-    pub(super) fn total_type(self, data_type: &Arrow) -> Option<DataType> {
-        // The steps of CONSUMPTION can be negative.
-        let is_signed = self == Self::Consumption && data_type.is_unsigned_integer();
-        if is_signed { Some(DataType::BigInt) } else { sum_type(data_type) }
-    }
 }
 
 /// The results of COUNTER_EVENT.
@@ -129,6 +129,7 @@ pub(crate) enum CounterEvent {
     Return,
     Dip,
     Reset,
+    Fast,
     Jump,
 }
 
@@ -139,6 +140,7 @@ impl CounterEvent {
             Self::Return => "return",
             Self::Dip => "dip",
             Self::Reset => "reset",
+            Self::Fast => "fast",
             Self::Jump => "jump",
         }
     }
@@ -206,7 +208,7 @@ impl CounterCall {
         data_type: &Arrow,
         bound: Option<&str>,
     ) -> Result<Self> {
-        let types = sum_type(data_type).zip(function.total_type(data_type));
+        let types = sum_type(data_type).zip(total_type(data_type));
         let (widened, total) = types.ok_or_else(|| type_error(function.name()))?;
         let invalid = || {
             let bound = if function.rule(true) == Rule::Consumption { "limit" } else { "maximum" };
@@ -271,6 +273,11 @@ impl CounterCall {
             }
         })
     }
+}
+
+/// The type of the sum of the steps, which can be negative. `None` if the readings are no numbers.
+pub(super) fn total_type(data_type: &Arrow) -> Option<DataType> {
+    if data_type.is_unsigned_integer() { Some(DataType::BigInt) } else { sum_type(data_type) }
 }
 
 /// The type of SUM over readings of `data_type`. `None` if they are no numbers.

@@ -3,19 +3,24 @@
 //! The input only filters and projects one scan, which delivers table by table in time order. Each partition is
 //! processed by itself, and keeps its order. `history` finds the readings before the scan's time range.
 //! `difference` and `consumption` have the two rules. `last_readings` finds the state that a stream stores.
+//! Each table is one counter: `mixtures` reports a table that has several, and `edges` a counter that goes on in another.
 
 mod consumption;
 mod difference;
+mod edges;
 mod exec;
+mod findings;
 mod history;
 mod last_readings;
+mod meter;
+mod mixtures;
 mod node;
 mod number;
 mod readings;
+mod replay;
 mod rows;
 mod run;
 mod search;
-mod small_drops;
 
 use arrow_schema::{DataType, Field};
 use serde::{Deserialize, Serialize};
@@ -23,9 +28,9 @@ use serde::{Deserialize, Serialize};
 use crate::function::counter::{Counter, CounterFunction, Rule};
 
 pub use exec::StepsExec;
+pub use findings::{Findings, ReportedEdge};
 pub use last_readings::ReadingSearch;
 pub use node::{StepsNode, plan_steps};
-pub use small_drops::SmallDrops;
 
 /// The parameters of the operator, which finds its columns by name. They travel in plans.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -36,6 +41,22 @@ pub struct Steps {
     pub has_tables: bool,
     /// The counters of each table.
     pub series: Vec<Series>,
+    /// Release 0.5.0 lacks it, so it travels beside the others.
+    #[serde(skip)]
+    pub grouping: Grouping,
+}
+
+/// What the query groups the steps by. No step depends on it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Grouping {
+    /// Whether it is the column of a composite key.
+    pub by_key: bool,
+    /// Whether it is any data column other than the time.
+    pub by_data: bool,
+    /// Whether it is the table.
+    pub by_table: bool,
+    /// The number of tags, unless `by_table` is set.
+    pub tags: usize,
 }
 
 /// One counter of each table.
@@ -69,6 +90,11 @@ impl Steps {
         format!("steps#{}#table", self.id)
     }
 
+    /// The input column with one of the tags of [`Grouping`].
+    pub fn tag_name(&self, tag: usize) -> String {
+        format!("steps#{}#tag{tag}", self.id)
+    }
+
     /// The input column with the readings of a series.
     pub fn value_name(&self, series: usize) -> String {
         format!("steps#{}#value{series}", self.id)
@@ -86,7 +112,12 @@ impl Steps {
 
     fn input_names(&self) -> Vec<String> {
         let values = (0..self.series.len()).map(|series| self.value_name(series));
-        values.chain([self.time_name()]).chain(self.has_tables.then(|| self.table_name())).collect()
+        let tags = (0..self.grouping.tags).map(|tag| self.tag_name(tag));
+        values
+            .chain(tags)
+            .chain([self.time_name()])
+            .chain(self.has_tables.then(|| self.table_name()))
+            .collect()
     }
 
     fn appended(&self) -> Vec<Field> {

@@ -62,6 +62,8 @@ pub struct ViewSelect {
     pub keys: Vec<ViewTerm>,
     /// The window clause.
     pub window: Option<Window>,
+    /// Whether CLOSED LEFT follows it.
+    pub closes_left: bool,
     /// HAVING
     pub having: Option<ViewTerm>,
 }

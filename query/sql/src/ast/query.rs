@@ -87,6 +87,8 @@ pub struct Select {
     pub group_by: Vec<Expr>,
     /// HAVING
     pub having: Option<Expr>,
+    /// Whether it reads the stored time of each row even if it has CONSUMPTION or INCREASE. CLOSED LEFT sets it.
+    pub keeps_times: bool,
 }
 
 /// One item of the select list.

@@ -36,30 +36,10 @@ fn rewrite_select(select: &mut Select, rewriter: &mut dyn Rewriter) {
     if let Some(from) = &mut select.from {
         rewrite_table(from, rewriter);
     }
-    let mut exprs: Vec<&mut Expr> = Vec::new();
-    exprs.extend(select.items.iter_mut().filter_map(|item| match item {
-        SelectItem::Expr { expr, .. } => Some(expr),
-        SelectItem::Wildcard | SelectItem::QualifiedWildcard(_) => None,
-    }));
-    exprs.extend(select.filter.iter_mut().chain(select.partition_by.iter_mut().map(|key| &mut key.expr)));
-    match &mut select.window {
-        None | Some(Window::Interval { .. }) => {}
-        Some(Window::Session { column, .. }) => exprs.push(column),
-        Some(Window::State { expr, zeroth, .. }) => exprs.extend([expr].into_iter().chain(zeroth)),
-        Some(Window::Event { start, end, .. }) => exprs.extend([start, end]),
-        Some(Window::Count { columns, .. }) => exprs.extend(columns),
-        Some(Window::External { query, .. }) => query.rewrite(rewriter),
+    if let Some(Window::External { query, .. }) = &mut select.window {
+        query.rewrite(rewriter);
     }
-    if let Some((start, end)) = select.interp.as_mut().and_then(|interp| interp.range.as_mut()) {
-        exprs.extend([start].into_iter().chain(end));
-    }
-    if let Some(Fill::Value { values, .. }) = &mut select.fill {
-        exprs.extend(values);
-    }
-    exprs.extend(&mut select.fill_defaults);
-    exprs.extend(select.surround.iter_mut().flat_map(|surround| &mut surround.values));
-    exprs.extend(select.group_by.iter_mut().chain(&mut select.having));
-    exprs.into_iter().for_each(|expr| rewrite_expr(expr, rewriter));
+    select.expressions_mut().into_iter().for_each(|expr| rewrite_expr(expr, rewriter));
     rewriter.select(select);
 }
 
@@ -81,6 +61,35 @@ fn rewrite_expr(expr: &mut Expr, rewriter: &mut dyn Rewriter) {
     }
     expr.operands_mut().into_iter().for_each(|operand| rewrite_expr(operand, rewriter));
     rewriter.expr(expr);
+}
+
+impl Select {
+    /// The outermost expressions of all clauses but FROM. Nested queries are not entered.
+    pub fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        let mut exprs: Vec<&mut Expr> = Vec::new();
+        exprs.extend(self.items.iter_mut().filter_map(|item| match item {
+            SelectItem::Expr { expr, .. } => Some(expr),
+            SelectItem::Wildcard | SelectItem::QualifiedWildcard(_) => None,
+        }));
+        exprs.extend(self.filter.iter_mut().chain(self.partition_by.iter_mut().map(|key| &mut key.expr)));
+        match &mut self.window {
+            None | Some(Window::Interval { .. } | Window::External { .. }) => {}
+            Some(Window::Session { column, .. }) => exprs.push(column),
+            Some(Window::State { expr, zeroth, .. }) => exprs.extend([expr].into_iter().chain(zeroth)),
+            Some(Window::Event { start, end, .. }) => exprs.extend([start, end]),
+            Some(Window::Count { columns, .. }) => exprs.extend(columns),
+        }
+        if let Some((start, end)) = self.interp.as_mut().and_then(|interp| interp.range.as_mut()) {
+            exprs.extend([start].into_iter().chain(end));
+        }
+        if let Some(Fill::Value { values, .. }) = &mut self.fill {
+            exprs.extend(values);
+        }
+        exprs.extend(&mut self.fill_defaults);
+        exprs.extend(self.surround.iter_mut().flat_map(|surround| &mut surround.values));
+        exprs.extend(self.group_by.iter_mut().chain(&mut self.having));
+        exprs
+    }
 }
 
 impl Expr {

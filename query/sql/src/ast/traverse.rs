@@ -29,6 +29,7 @@ impl Select {
             surround,
             group_by,
             having,
+            keeps_times: _,
         } = self;
         let mut found = Vec::new();
         found.extend(items.iter().filter_map(|item| match item {

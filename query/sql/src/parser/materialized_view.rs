@@ -151,6 +151,7 @@ impl Parser<'_> {
             keys = self.comma_separated(Self::named_view_term)?;
         }
         let window = self.window()?;
+        let closes_left = self.closed_left(window.as_ref());
         if self.take_words(&["GROUP", "BY"]) {
             keys.extend(self.comma_separated(Self::view_term)?);
         }
@@ -160,7 +161,7 @@ impl Parser<'_> {
             "," | "JOIN" | "INNER" | "LEFT" | "RIGHT" | "FULL" => Err(self.refused_in_view("a join")),
             "ORDER" => Err(self.refused_in_view("ORDER BY")),
             _ if words::begins_clause(&word) => Err(self.refused_in_view(&word)),
-            _ => Ok(ViewSelect { items, from, alias, filter, keys, window, having }),
+            _ => Ok(ViewSelect { items, from, alias, filter, keys, window, closes_left, having }),
         }
     }
 

@@ -116,6 +116,7 @@ impl Parser<'_> {
             return Err(self.unexpected().hint(words::CLAUSE_ORDER));
         }
         select.window = self.window()?;
+        select.keeps_times = self.closed_left(select.window.as_ref());
         if matches!(select.window, Some(Window::Interval { .. })) {
             self.fill(select)?;
         }

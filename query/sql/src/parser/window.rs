@@ -26,6 +26,12 @@ impl Parser<'_> {
         rest(self).map(Some)
     }
 
+    /// Takes CLOSED LEFT after an INTERVAL and its SLIDING.
+    pub(super) fn closed_left(&mut self, window: Option<&Window>) -> bool {
+        matches!(window, Some(Window::Interval { closes_right: false, .. }))
+            && self.take_words(&["CLOSED", "LEFT"])
+    }
+
     fn interval(&mut self) -> Result<Window> {
         self.expect(TokenKind::LeftParen).map_err(|e| e.hint("write INTERVAL(1m)"))?;
         let interval = self.window_duration()?;

@@ -7,7 +7,9 @@ use arrow_schema::DataType as Arrow;
 use compute::error::to_datafusion;
 use compute::expr::{Typed, all_of, conjuncts};
 use compute::function::Aggregation;
-use compute::function::counter::{COUNTER_EVENT, CounterCall, CounterFunction, is_counter, refused_over};
+use compute::function::counter::{
+    COUNTER_EVENT, CounterCall, CounterFunction, is_counter, refused_over, shifts_times,
+};
 use compute::tree::{PlanTree as _, Tree as _};
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, Result as DfResult, internal_err};
@@ -17,6 +19,7 @@ use model::{Code, Error, SqlDialect};
 
 use super::analyze::rewrite_node;
 use super::source::column_named;
+use super::step_times::with_stored_times;
 use crate::plan::context::Context;
 use crate::plan::steps::{FilteredCall, add_steps};
 
@@ -98,6 +101,14 @@ fn events_of(nodes: &[LogicalPlan]) -> DfResult<Vec<ScalarFunction>> {
 
 /// A plan with the columns of `top`, in which the calls of its SELECT are replaced.
 fn over_steps(cx: &Context<'_>, top: &LogicalPlan) -> DfResult<LogicalPlan> {
+    let shifting = counters_of(top).into_iter().find(|(function, _)| shifts_times(function.name()));
+    let shifted = match (top, shifting.and_then(|(_, call)| call.params.args.first())) {
+        (LogicalPlan::Aggregate(aggregate), Some(value)) => {
+            Some(with_stored_times(aggregate.clone(), value)?)
+        }
+        _ => None,
+    };
+    let top = shifted.as_ref().unwrap_or(top);
     let (nodes, rows) = divided(top)?;
     let (events, mut calls) = (events_of(&nodes)?, Vec::new());
     for event in &events {
@@ -106,7 +117,12 @@ fn over_steps(cx: &Context<'_>, top: &LogicalPlan) -> DfResult<LogicalPlan> {
     for (function, call) in counters_of(top) {
         calls.push(bind_aggregate(function, call, rows.schema())?);
     }
-    let (mut plan, mut columns) = add_steps(cx, rows, &calls)?;
+    let keys = match top {
+        LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.as_slice(),
+        _ => &[],
+    };
+    let keys = keys.iter().filter(|key| !has_event(key)).cloned().collect();
+    let (mut plan, mut columns) = add_steps(cx, rows, &calls, keys)?;
     let (totals, step_columns) = (calls.split_off(events.len()), columns.split_off(events.len()));
     let replace = |expr: Expr, _: &DFSchema| -> DfResult<Expr> {
         let index = event_of(&expr).and_then(|call| events.iter().position(|event| event == call));

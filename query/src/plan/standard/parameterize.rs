@@ -6,10 +6,12 @@
 //!
 //! Some queries get no shared plan. A join chooses its sides by the size of the scans. Subqueries in expressions,
 //! recursion and series keep state in their operators. `time_bucket_gapfill` takes its bounds from WHERE.
+//! A query with `consumption` or `increase` keeps its conditions, because the planner shifts those on the time.
 
 mod conditions;
 mod time_bounds;
 
+use compute::function::counter::shifts_times;
 use compute::operator::scan::ScanParameters;
 use compute::session::Session;
 use compute::source::{Relation, RelationKind, Relations};
@@ -129,6 +131,8 @@ struct Qualifiers {
     tables: Vec<String>,
     /// Whether a column is written `database.table.column`. No alias can stand for that.
     has_database: bool,
+    /// Whether the query calls a function that shifts its times.
+    shifts_times: bool,
 }
 
 impl Qualifiers {
@@ -145,6 +149,7 @@ impl Qualifiers {
                 Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => is_cacheable = false,
                 Expr::Function(function) => {
                     let name = function.name.0.last().and_then(|part| part.as_ident());
+                    found.shifts_times |= name.is_some_and(|name| shifts_times(&folded(name)));
                     is_cacheable &= !matches!(function.args, FunctionArguments::Subquery(_))
                         && !name.is_some_and(|name| name.value.eq_ignore_ascii_case("time_bucket_gapfill"));
                 }
@@ -216,6 +221,7 @@ impl Walk<'_> {
         let Some(index) = self.index_of(&parts) else { return Some(()) };
         let (name, relation) = self.known.get(index)?;
         if self.is_read_once(relation)
+            && !self.qualifiers.shifts_times
             && let Some(extractor) = Extractor::new(from, name, relation, self.session, self.times)
             && let Some(condition) = select.selection.take()
         {

@@ -21,6 +21,7 @@ use crate::plan::build;
 use crate::plan::context::Context;
 use crate::plan::input::SelectInput;
 use crate::plan::output::{Output, Planned};
+use crate::plan::step_times::shifts_rows;
 
 /// The query of an EXTERNAL_WINDOW clause.
 pub(super) struct ExternalWindows {
@@ -29,6 +30,8 @@ pub(super) struct ExternalWindows {
     end: Typed,
     /// The distance from `start` to the first tick of a window.
     start_shift_ticks: i64,
+    /// The same from `end` to the last tick, or with `excludes_end` to the tick after that.
+    end_shift_ticks: i64,
     excludes_end: bool,
     /// Each `alias.column` that the SELECT uses.
     references: Vec<(Expr, Typed)>,
@@ -68,12 +71,16 @@ impl ExternalWindows {
             });
         }
         let references = references.into_iter().map(|(source, value)| Ok((source, value?)));
+        // Windows that are closed right are not shifted again.
+        let [of_start, of_end] =
+            [(0, "_wstart"), (1, "_wend")].map(|(at, name)| closes_right(query, at, name));
         Ok(Self {
             plan,
             start,
             end,
-            start_shift_ticks: interval_of(query, 0, "_wstart").map_or(0, Window::row_shift_ticks),
-            excludes_end: interval_of(query, 1, "_wend").is_some_and(|window| !window.closes_right()),
+            start_shift_ticks: if of_start == Some(true) { 1 } else { input.shift_ticks },
+            end_shift_ticks: if of_end == Some(true) { 0 } else { input.shift_ticks },
+            excludes_end: of_end == Some(false),
             references: references.collect::<Result<_>>()?,
         })
     }
@@ -89,7 +96,10 @@ impl ExternalWindows {
     ) -> Result<(Typed, WindowColumns)> {
         let id = cx.unique();
         let values = self.references.iter().map(|(_, value)| value);
-        let values: Vec<&Typed> = [&self.start, &self.end].into_iter().chain(values).collect();
+        let shifted_end =
+            (self.end_shift_ticks != 0).then(|| shifted(self.end.clone(), self.end_shift_ticks));
+        let values: Vec<&Typed> =
+            [&self.start, &self.end].into_iter().chain(values).chain(&shifted_end).collect();
         let attribute = |index: usize, ty: Ty| Typed::new(named(format!("window_column{id}_{index}")), ty);
         let attributes: Vec<Typed> =
             values.iter().enumerate().map(|(i, value)| attribute(i, value.ty)).collect();
@@ -118,7 +128,7 @@ impl ExternalWindows {
 
         let has_bounds = self.start.expr.clone().is_not_null().and(self.end.expr.clone().is_not_null());
         let plan = combine(data, build::filter(self.plan, has_bounds)?, layout, &names, id)?;
-        let end = width + 1;
+        let end = if shifted_end.is_some() { flag - 1 } else { width + 1 };
         let keys: Vec<usize> = [flag].into_iter().chain(rows.keys).collect();
         let order = keys.iter().copied().chain([rows.time]).chain(rows.tie).chain([end]);
         let sort =
@@ -138,12 +148,15 @@ impl ExternalWindows {
     }
 }
 
-/// The INTERVAL of `query`, if its column `index` is that window's `bound`. One of the two bounds belongs to a neighbour.
-fn interval_of<'q>(query: &'q Query, index: usize, bound: &str) -> Option<&'q Window> {
+/// The closed side of the INTERVAL of `query`, if its column `index` is that window's `bound`. The other side belongs to a
+/// neighbour.
+fn closes_right(query: &Query, index: usize, bound: &str) -> Option<bool> {
     let SetExpr::Select(select) = &query.body else { return None };
     let Some(SelectItem::Expr { expr, .. }) = select.items.get(index) else { return None };
     let is_bound = matches!(expr, Expr::Column { name, quoted: false, .. } if name == bound);
-    select.window.as_ref().filter(|window| is_bound && matches!(window, Window::Interval { .. }))
+    let window =
+        select.window.as_ref().filter(|window| is_bound && matches!(window, Window::Interval { .. }))?;
+    Some(window.closes_right() || shifts_rows(select, &query.order_by))
 }
 
 fn find(columns: &[Output], name: &str) -> Result<Typed> {

@@ -12,7 +12,7 @@ mod term;
 
 use std::fmt::Display;
 
-use compute::function::counter::is_counter;
+use compute::function::counter::{is_counter, shifts_times};
 use compute::session::Session;
 use compute::source::Relations;
 use model::stream::Stream;
@@ -27,7 +27,7 @@ use sql::parser::parse_create_stream;
 use super::StreamPlan;
 use super::analyze::{analyze, source_table};
 use super::source::Source;
-use super::syntax::{is_pseudo, pseudo};
+use super::syntax::is_pseudo;
 use crate::plan::plan;
 use bucket::Bucket;
 use statement::{Key, Rollup};
@@ -119,11 +119,7 @@ fn translate(
         (None, [bucket]) => (&bucket.window, bucket.zone.unwrap_or(session.zone)),
         _ => return Err(refused("a query without exactly one time_bucket or INTERVAL", ONE_WINDOW)),
     };
-    let time = source.bind(&pseudo("_rowts"))?.expr;
-    let reads_time = |key: &Key| {
-        source.bind(&key.term.expr).is_ok_and(|key| key.expr.column_refs().is_superset(&time.column_refs()))
-    };
-    let closes_right = closes_right(view, select, window, keys.iter().any(reads_time))?;
+    let side = closed_side(view, select, window)?;
     let mut rollup = Rollup {
         target: ObjectName::new(Some(database), &view.name.name),
         source: ObjectName::new(Some(&relation.database.name), &select.from.name),
@@ -132,7 +128,7 @@ fn translate(
         values: Vec::new(),
         keys,
         window,
-        closes_right,
+        side,
     };
     for item in &select.items {
         let is_bucket = Bucket::of(item, &source)?.is_some_and(|bucket| buckets.contains(&bucket));
@@ -172,21 +168,24 @@ fn resolve(key: &ViewTerm, select: &ViewSelect, source: &Source<'_>) -> ViewTerm
     item.unwrap_or(key).clone()
 }
 
-/// A counter's reading at the end of a window tells what was used in that window. But a key that is computed from the
-/// time, such as a shift, gives that reading to the period that begins there, and the window must agree with it.
-fn closes_right(
+/// The clause that closes the windows on the side of the option, or else on that of the query.
+fn closed_side(
     view: &CreateMaterializedView,
     select: &ViewSelect,
     window: &Window,
-    has_time_key: bool,
-) -> Result<bool> {
-    if window.closes_right() && view.closes_right == Some(false) {
-        return Err(Error::with(Code::StreamOptionInvalid, "closed = 'left' with CLOSED RIGHT")
-            .hint("remove one of them"));
+) -> Result<Option<&'static str>> {
+    let written = (window.closes_right() || select.closes_left).then(|| window.closes_right());
+    if written.zip(view.closes_right).is_some_and(|(clause, option)| clause != option) {
+        return Err(Error::with(
+            Code::StreamOptionInvalid,
+            "the option closed contradicts the clause CLOSED",
+        )
+        .hint("remove one of them"));
     }
-    let is_call = |part: &Expr| matches!(part, Expr::Function { name, .. } if reads_counter(name));
-    let has_counter = select.items.iter().chain(&select.having).any(|term| any(&term.expr, is_call));
-    Ok(view.closes_right.unwrap_or((has_counter && !has_time_key) || window.closes_right()))
+    let is_call = |part: &Expr| matches!(part, Expr::Function { name, .. } if shifts_times(name));
+    let shifts = select.items.iter().chain(&select.having).any(|term| any(&term.expr, is_call));
+    let closes_right = written.or(view.closes_right).unwrap_or(shifts);
+    Ok(if closes_right { Some("CLOSED RIGHT") } else { shifts.then_some("CLOSED LEFT") })
 }
 
 fn reads_counter(function: &str) -> bool {

@@ -50,6 +50,7 @@ pub(super) fn select(whole: &ast::Query, relations: &Relations, session: &Sessio
         filter: select.selection.as_ref().map(condition).transpose()?,
         keys: group_by.iter().map(key).collect::<Result<_>>()?,
         window: None,
+        closes_left: false,
         having: select.having.as_ref().map(condition).transpose()?,
     })
 }

@@ -18,7 +18,8 @@ pub(super) struct Rollup<'a> {
     pub values: Vec<&'a ViewTerm>,
     pub keys: Vec<Key>,
     pub window: &'a Window,
-    pub closes_right: bool,
+    /// CLOSED LEFT or CLOSED RIGHT.
+    pub side: Option<&'static str>,
 }
 
 /// A grouping key, which becomes a tag.
@@ -64,7 +65,7 @@ impl<'a> Rollup<'a> {
         parts.extend(self.select.filter.as_ref().map(|filter| format!("WHERE {}", filter.text)));
         parts.extend((!partitions.is_empty()).then(|| format!("PARTITION BY {}", partitions.join(", "))));
         parts.push(self.interval()?);
-        parts.extend(self.closes_right.then(|| "CLOSED RIGHT".to_owned()));
+        parts.extend(self.side.map(str::to_owned));
         parts.extend(self.select.having.as_ref().map(|having| format!("HAVING {}", having.text)));
         Ok(parts.join(" "))
     }

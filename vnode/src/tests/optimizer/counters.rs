@@ -29,13 +29,13 @@ fn steps_since(hour: i64) -> String {
 
 #[tokio::test]
 async fn a_lower_bound_changes_no_step() {
-    for seed in [0, 3] {
+    for seed in [0, 1] {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let (mut fixture, engine) = (Fixture::new(seed, &mut rng).await, engine());
         for hour in BOUNDS {
             fixture.change(&mut rng).await;
             // This condition stays above the steps, so the scan reads all rows.
-            let all = format!("SELECT * FROM ({}) WHERE t >= {}", steps(""), time(hour));
+            let all = format!("SELECT * FROM ({}) WHERE t > {}", steps(""), time(hour));
             let expected = rows(engine.answer(fixture.question(&all)).await, &all).await.unwrap();
             let sql = steps_since(hour);
             for request in [fixture.question(&sql), in_parts(&fixture, fixture.question(&sql), 3)] {

@@ -38,7 +38,7 @@ async fn the_result_with_the_step_from_a_lost_reading_is_final() {
 async fn a_current_window_takes_its_step_from_the_reading_before_a_deleted_one() {
     for window in [DAILY, SHARED] {
         let m = Meters::new().await;
-        m.create("", "INCREASE(v)", window).await;
+        m.create("", "INCREASE(v)", &format!("{window} CLOSED LEFT")).await;
         m.write("a", &[(-5, 6, 100), (-5, 9, 110), (0, 0, 150)]).await;
         assert_eq!(m.run().await, "1:10 1:40", "{window}");
         m.keep_from("STABLE raw.m", -5).await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::meter::Meter;
 use super::server::Server;
 use super::source::{Change, Rows, Source, TABLES};
 use super::windows::window_of;
@@ -17,48 +18,19 @@ const STREAMS: [(&str, &str, i64, bool); 3] =
 /// An hour and a value.
 pub(super) type Reading = (i64, i64);
 
-fn fits(limit: i64, (from_hour, from): Reading, (to_hour, to): Reading) -> bool {
-    (-limit.min(from / 10)..=limit * (to_hour - from_hour)).contains(&(to - from))
-}
-
-/// The step, and whether it has an event.
-fn step_between(limit: i64, b: Reading, x: Reading) -> (i64, bool) {
-    if fits(limit, b, x) {
-        (x.1 - b.1, x.1 < b.1)
-    } else {
-        (if x.1 < b.1 && x.1 <= limit { x.1 } else { 0 }, true)
-    }
-}
-
-/// `x` is added to the readings that count if it is one of them.
-pub(super) fn step(limit: i64, counted: &mut Vec<Reading>, x: Reading) -> Option<(i64, bool)> {
-    let is_return = |a: Reading, b: Reading| {
-        fits(limit, a, x)
-            && (x.1 < b.1 || (x.1 - a.1).abs() < (x.1 - b.1).abs())
-            && !(fits(limit, a, b) && fits(limit, b, x))
-    };
-    let step = match *counted.as_slice() {
-        [] => None,
-        [.., b] if x.1 == b.1 || x.1 == 0 => return Some((0, x.1 != b.1)),
-        [.., a, b] if is_return(a, b) => Some((x.1 - a.1 - step_between(limit, a, b).0, true)),
-        [.., b] => Some(step_between(limit, b, x)),
-    };
-    counted.push(x);
-    step
-}
-
-/// The results of all tables by the start of their window. A table's first reading has no step.
+/// The results of all tables by the start of their window. A table's first reading has no step, and a step
+/// belongs to the hour before its reading.
 fn totals(source: &Source, hours: i64, counts_events: bool) -> BTreeMap<i64, i64> {
     let mut totals = BTreeMap::new();
     for table in &source.tables {
-        let mut counted = Vec::new();
+        let (mut meter, shift) = (Meter::new(LIMIT), i64::from(!counts_events));
         for (&hour, &value) in &table.rows {
-            let term = match step(LIMIT, &mut counted, (hour, value)) {
-                stepped if counts_events => i64::from(stepped.is_some_and(|(_, has_event)| has_event)),
+            let term = match meter.step(hour * 60, value) {
+                stepped if counts_events => i64::from(stepped.is_some_and(|(_, event)| !event.is_empty())),
                 Some((amount, _)) => amount,
                 None => continue,
             };
-            *totals.entry(window_of(hour, hours).start).or_default() += term;
+            *totals.entry(window_of(hour - shift, hours).start).or_default() += term;
         }
     }
     totals

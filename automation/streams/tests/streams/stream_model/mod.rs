@@ -13,6 +13,7 @@ mod close_keep;
 mod consumption;
 mod first_window;
 mod judge;
+mod meter;
 mod power;
 mod reopened;
 mod results;

@@ -81,7 +81,7 @@ impl Stream {
         };
         let trigger = if self.trigger == Trigger::AtOnce { "AT_ONCE" } else { "WINDOW_CLOSE" };
         let window = match self.window {
-            Window::Interval(hours) => format!("INTERVAL({hours}h)"),
+            Window::Interval(hours) => format!("INTERVAL({hours}h) CLOSED LEFT"),
             Window::Session => format!("SESSION(ts, {}m)", SESSION_HOURS * 60 + 30),
             Window::State => format!("STATE_WINDOW((v > {HIGH}))"),
             Window::Event => format!("EVENT_WINDOW START WITH v > {HIGH} END WITH v < {LOW}"),

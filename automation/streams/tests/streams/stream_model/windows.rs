@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::consumption::{Reading, step};
+use super::consumption::Reading;
+use super::meter::Meter;
 use super::results::Row;
 use super::stream::{COUNT_ROWS, Function, HIGH, LIMIT, LOW, Partitions, SESSION_HOURS, Stream, Window};
 
@@ -32,12 +33,14 @@ pub(super) fn compute(
 
 /// What each of `rows` adds to its window.
 pub(super) fn terms(function: Function, earlier: &[Reading], rows: &[Reading]) -> Vec<Option<i64>> {
-    let (mut counted, mut last) = (Vec::new(), None);
+    let (mut meter, mut last) = (Meter::new(LIMIT), None);
     let term = |&(hour, value): &Reading| match function {
         Function::Sum => Some(value),
-        // A drop is a reset.
-        Function::Increase => last.replace(value).map(|last| if value < last { value } else { value - last }),
-        Function::Consumption => step(LIMIT, &mut counted, (hour, value)).map(|(amount, _)| amount),
+        // A drop of a tenth or more is a reset.
+        Function::Increase => {
+            last.replace(value).map(|last| if 10 * (last - value) >= last { value } else { value - last })
+        }
+        Function::Consumption => meter.step(hour * 60, value).map(|(amount, _)| amount),
     };
     Vec::from_iter(earlier.iter().chain(rows).map(term)).split_off(earlier.len())
 }

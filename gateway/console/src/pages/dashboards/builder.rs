@@ -170,11 +170,9 @@ impl<'a> Choice<'a> {
             }
             (Kind::Chart | Kind::Bar, _) => {
                 format!(
-                    "SELECT _wstart, {key}{value}\nFROM {table}{}\nINTERVAL({}){}",
+                    "SELECT _wstart, {key}{value}\nFROM {table}{}\nINTERVAL({})",
                     by("PARTITION BY"),
-                    self.window.unwrap_or("$interval"),
-                    // As in a materialized view, the reading at midnight counts for the day that it ends.
-                    if self.function == CONSUMPTION { " CLOSED RIGHT" } else { "" }
+                    self.window.unwrap_or("$interval")
                 )
             }
             (Kind::Value, _) => format!("SELECT {key}{value}\nFROM {table}{}", by("GROUP BY")),
@@ -300,7 +298,7 @@ mod tests {
         };
         assert_eq!(
             sql(Some(" 2.5"), Some("1n")),
-            "SELECT _wstart, meter, CONSUMPTION(v, 2.5) AS v\nFROM d.s\nPARTITION BY meter\nINTERVAL(1n) CLOSED RIGHT"
+            "SELECT _wstart, meter, CONSUMPTION(v, 2.5) AS v\nFROM d.s\nPARTITION BY meter\nINTERVAL(1n)"
         );
         assert_eq!(
             sql(Some("50"), Some("1d) --")),

@@ -1,16 +1,21 @@
 //! What a counter carries from one reading to the next.
 
+use std::collections::VecDeque;
+
 use arrow::compute::kernels::cast_utils::parse_decimal;
 use arrow::datatypes::{Decimal128Type, DecimalType as _};
 use model::horizon::StoredReading;
 use model::{DECIMAL_DIGITS_MAX, Error, Result};
+
+/// The number of different values on which a step of CONSUMPTION depends.
+pub const REMEMBERED_VALUES: usize = 64;
 
 /// How a counter's steps are computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// From the last reading, as INCREASE and RATE do.
     Increase,
-    /// From the last two readings that count, as CONSUMPTION does.
+    /// From the last [`REMEMBERED_VALUES`] different values, as CONSUMPTION does.
     Consumption,
 }
 
@@ -53,30 +58,63 @@ impl Reading {
     }
 }
 
+/// Successive readings with one value.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Remembered {
+    pub(crate) first: Reading,
+    /// The timestamp of the last one.
+    pub(crate) last_ticks: i64,
+}
+
+impl Remembered {
+    pub(crate) const fn of(reading: Reading) -> Self {
+        Self { first: reading, last_ticks: reading.ticks }
+    }
+}
+
 /// All that the next step needs to know of a table's earlier readings. It does not depend on the maximum or the limit.
 /// The default precedes the first reading.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Previous {
-    /// The reading that counted before `b`. [`Rule::Increase`] has none.
-    pub a: Option<Reading>,
-    /// The last reading that counted.
-    pub b: Option<Reading>,
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Previous {
+    /// In time order. [`Rule::Increase`] has at most one.
+    values: VecDeque<Remembered>,
 }
 
 impl Previous {
-    /// The state after the reading `x`.
-    #[must_use]
-    pub fn advance(self, rule: Rule, x: Reading) -> Self {
-        match rule {
-            _ if !self.counts(rule, x) => self,
-            Rule::Increase => Self { a: None, b: Some(x) },
-            Rule::Consumption => Self { a: self.b, b: Some(x) },
-        }
+    pub(crate) const fn values(&self) -> &VecDeque<Remembered> {
+        &self.values
     }
 
-    /// Whether later steps depend on `x`. For CONSUMPTION, a repeated value keeps the time of its first reading, and 0
-    /// counts only as a table's first reading.
-    pub(crate) fn counts(self, rule: Rule, x: Reading) -> bool {
-        rule == Rule::Increase || self.b.is_none_or(|b| !x.is_zero() && !x.has_value_of(b))
+    /// The first reading with the last value.
+    pub(crate) fn last(&self) -> Option<Reading> {
+        self.values.back().map(|value| value.first)
+    }
+
+    /// The fewest readings that give this state.
+    pub(crate) fn readings(&self) -> impl Iterator<Item = Reading> {
+        self.values.iter().flat_map(|&Remembered { first, last_ticks }| {
+            let last = (last_ticks != first.ticks).then_some(Reading { ticks: last_ticks, ..first });
+            [first].into_iter().chain(last)
+        })
+    }
+
+    /// Makes it the state after the reading `x`.
+    pub(crate) fn advance(&mut self, rule: Rule, x: Reading) {
+        self.advance_within(rule, x, REMEMBERED_VALUES);
+    }
+
+    /// The same with room for `values_max` values. For CONSUMPTION, 0 counts only as a table's first reading.
+    pub(crate) fn advance_within(&mut self, rule: Rule, x: Reading, values_max: usize) {
+        match self.values.back_mut() {
+            Some(last) if rule == Rule::Increase => *last = Remembered::of(x),
+            Some(last) if x.has_value_of(last.first) => last.last_ticks = x.ticks,
+            Some(_) if x.is_zero() => {}
+            _ => {
+                if self.values.len() == values_max {
+                    self.values.pop_front();
+                }
+                self.values.push_back(Remembered::of(x));
+            }
+        }
     }
 }

@@ -11,7 +11,7 @@ use super::arguments::Arguments;
 use super::definition::Param::Any;
 use super::definition::{Definition, Returns};
 use crate::expr::Ty;
-use crate::function::counter::{COUNTER_EVENT, CounterFunction};
+use crate::function::counter::{COUNTER_EVENT, CounterFunction, total_type};
 
 pub(super) const FUNCTIONS: &[Definition] =
     &[Definition::new(COUNTER_EVENT, &[Any, Any], Returns::Text, misplaced).optional(1)];
@@ -48,7 +48,7 @@ impl AggregateUDFImpl for CounterUdaf {
 
     fn return_type(&self, arguments: &[Arrow]) -> DfResult<Arrow> {
         let readings = arguments.first().filter(|_| self.function != CounterFunction::Rate);
-        let total = readings.and_then(|data_type| self.function.total_type(data_type));
+        let total = readings.and_then(total_type);
         Ok(total.map_or(Arrow::Float64, |total| Ty::plain(total).arrow()))
     }
 

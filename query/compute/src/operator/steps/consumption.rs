@@ -1,5 +1,4 @@
-//! The rule of CONSUMPTION, for one series in one batch. `docs/sql/aggregates.md` defines it, with the same names: `x` is
-//! a reading, and `a` and `b` are the two that count before it.
+//! The steps of CONSUMPTION, for one series in one batch. Those near a fault come from [`replay`].
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -7,12 +6,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, StringArray};
 use datafusion::common::Result as DfResult;
 
+use super::meter::{Meter, Step};
 use super::number::Number;
 use super::readings::{Readings, mistyped};
+use super::replay;
 use super::rows::Numbers;
-use crate::function::counter::{Counter, CounterEvent, CounterFunction, Previous, Reading, Rule};
-
-const NS_PER_HOUR: i64 = 3_600_000_000_000;
+use crate::function::counter::{
+    Counter, CounterEvent, CounterFunction, Previous, REMEMBERED_VALUES, Reading, Rule,
+};
 
 /// Appends the steps or the events to `columns`, and returns the state of the last table.
 pub(super) fn append(readings: &Readings<'_>, columns: &mut Vec<ArrayRef>) -> DfResult<Previous> {
@@ -37,13 +38,18 @@ fn column<T: Number>(
 ) -> DfResult<(ArrayRef, Previous)> {
     let lists_events = readings.series.function == CounterFunction::Event;
     let mut batch = Batch {
-        meter: Meter { limit, ticks_per_hour: (NS_PER_HOUR / readings.ns_per_tick).unsigned_abs() },
+        meter: Meter::new(limit, readings.ns_per_tick),
         ticks: &readings.rows.ticks,
         values,
         steps: vec![T::default(); values.len()],
         events: vec![None; if lists_events { values.len() } else { 0 }],
+        seeks_mixture: readings.grouping.by_data && !lists_events,
+        mixture: None,
     };
     let (stretches, last) = readings.stretches(|rows, previous| batch.fill(rows, previous))?;
+    if let Some(ticks) = batch.mixture {
+        readings.mixtures.report(ticks, "the readings of a table do not follow from each other")?;
+    }
     if lists_events {
         let names: StringArray = batch.events.iter().map(|event| event.map(CounterEvent::name)).collect();
         return Ok((Arc::new(names), last));
@@ -59,6 +65,9 @@ struct Batch<'r, T> {
     steps: Vec<T>,
     /// Empty unless the events are needed.
     events: Vec<Option<CounterEvent>>,
+    seeks_mixture: bool,
+    /// The time at which a table first looked like several meters.
+    mixture: Option<i64>,
 }
 
 impl<T: Number> Batch<'_, T> {
@@ -66,28 +75,49 @@ impl<T: Number> Batch<'_, T> {
         Some(self.values.get(row)?.at(*self.ticks.get(row)?))
     }
 
-    /// Computes the steps of a stretch, and returns the state after it.
-    fn fill(&mut self, mut rows: Range<usize>, mut previous: Previous) -> Option<Previous> {
+    /// Computes the steps of a stretch, and advances `previous` past it.
+    fn fill(&mut self, mut rows: Range<usize>, previous: &mut Previous) -> Option<()> {
         loop {
-            rows.start += self.fill_rising(rows.clone(), &mut previous)?;
-            let Some(row) = rows.next() else { return Some(previous) };
+            rows.start += self.fill_rising(rows.clone(), previous)?;
+            let Some(row) = rows.next() else { return Some(()) };
             let x = self.reading(row)?;
-            let (step, event) = self.meter.step(previous, x);
+            let (step, event) = self.step(previous, x)?;
             *self.steps.get_mut(row)? = step;
             if let Some(slot) = self.events.get_mut(row) {
                 *slot = event;
             }
-            previous = previous.advance(Rule::Consumption, x);
+            previous.advance(Rule::Consumption, x);
+            if self.seeks_mixture && self.meter.is_mixture(previous.values()) {
+                (self.seeks_mixture, self.mixture) = (false, Some(x.ticks));
+            }
         }
+    }
+
+    /// The first reading of a table gets 0, in a row that is NULL.
+    fn step(&self, previous: &Previous, x: Reading) -> Option<Step<T>> {
+        match previous.last().filter(|b| !x.has_value_of(*b)) {
+            None => Some((T::default(), None)),
+            Some(_) if x.is_zero() => Some((T::default(), Some(CounterEvent::Zero))),
+            Some(b) if self.is_steady(previous) && self.meter.fits(b, x) => {
+                Some(Meter::<T>::fitting_step(b, x))
+            }
+            Some(_) => replay::step_of(self.meter, previous.values(), x),
+        }
+    }
+
+    /// Whether the last value fits the one before it, so that a reading which fits the last one is no return.
+    fn is_steady(&self, previous: &Previous) -> bool {
+        let mut latest = previous.values().iter().rev();
+        latest.next().zip(latest.next()).is_none_or(|(b, a)| self.meter.fits(a.first, b.first))
     }
 
     /// The fast path: computes the steps of the first `rows` while readings stay or rise by at most the limit, and
     /// returns their number. Such a reading fits whatever its time.
     fn fill_rising(&mut self, rows: Range<usize>, previous: &mut Previous) -> Option<usize> {
         let (zero, limit) = (T::default(), self.meter.limit);
-        // Otherwise the next reading could be a zero or a return.
-        let is_steady = |b: &Reading| T::of(*b) >= zero && previous.a.is_none_or(|a| self.meter.fits(a, *b));
-        let Some(mut last) = previous.b.filter(is_steady).map(T::of) else { return Some(0) };
+        // After a negative value, the next reading could be a zero.
+        let last = previous.last().map(T::of).filter(|last| *last >= zero && self.is_steady(previous));
+        let Some(mut last) = last else { return Some(0) };
         let (values, mut count) = (self.values.get(rows.clone())?, 0);
         for (slot, value) in self.steps.get_mut(rows.clone())?.iter_mut().zip(values) {
             let step = value.minus(last);
@@ -97,68 +127,15 @@ impl<T: Number> Batch<'_, T> {
             (*slot, last) = (step, *value);
             count += 1;
         }
-        // Only the first readings of the last two values stay in the state.
-        let b = first_of_highest(values.get(..count)?);
-        let a = b.and_then(|b| first_of_highest(values.get(..b)?));
-        for index in a.into_iter().chain(b) {
-            *previous = previous.advance(Rule::Consumption, self.reading(rows.start + index)?);
+        // Only the first and the last reading of the last values stay in the state.
+        let latest = values.get(..count)?.chunk_by(T::eq).rev().take(REMEMBERED_VALUES);
+        let skipped = count - latest.map(<[T]>::len).sum::<usize>();
+        let mut row = rows.start + skipped;
+        for repeats in values.get(skipped..count)?.chunk_by(T::eq) {
+            previous.advance(Rule::Consumption, self.reading(row)?);
+            row += repeats.len();
+            previous.advance(Rule::Consumption, self.reading(row - 1)?);
         }
         Some(count)
-    }
-}
-
-fn first_of_highest<T: Number>(ascending: &[T]) -> Option<usize> {
-    let highest = ascending.last()?;
-    Some(ascending.iter().rposition(|value| value < highest).map_or(0, |lower| lower + 1))
-}
-
-#[derive(Clone, Copy)]
-struct Meter<T> {
-    /// The most that it can use in an hour.
-    limit: T,
-    ticks_per_hour: u64,
-}
-
-impl<T: Number> Meter<T> {
-    /// The first reading of a table gets 0, in a row that is NULL.
-    fn step(self, previous: Previous, x: Reading) -> (T, Option<CounterEvent>) {
-        match (previous.a, previous.b) {
-            (_, None) => (T::default(), None),
-            (_, Some(b)) if !previous.counts(Rule::Consumption, x) => {
-                (T::default(), (!x.has_value_of(b)).then_some(CounterEvent::Zero))
-            }
-            (Some(a), Some(b)) if self.is_return(a, b, x) => {
-                let (counted, _) = self.step_between(a, b);
-                (T::of(x).minus(T::of(a)).minus(counted), Some(CounterEvent::Return))
-            }
-            (_, Some(b)) => self.step_between(b, x),
-        }
-    }
-
-    fn is_return(self, a: Reading, b: Reading, x: Reading) -> bool {
-        let value = T::of(x);
-        let turns_back = value < T::of(b) || value.distance(T::of(a)) < value.distance(T::of(b));
-        turns_back && self.fits(a, x) && !(self.fits(a, b) && self.fits(b, x))
-    }
-
-    fn step_between(self, b: Reading, x: Reading) -> (T, Option<CounterEvent>) {
-        let (before, value) = (T::of(b), T::of(x));
-        if self.fits(b, x) {
-            (value.minus(before), (value < before).then_some(CounterEvent::Dip))
-        } else if value < before && (T::default()..=self.limit).contains(&value) {
-            (value, Some(CounterEvent::Reset))
-        } else {
-            (T::default(), Some(CounterEvent::Jump))
-        }
-    }
-
-    fn fits(self, earlier: Reading, later: Reading) -> bool {
-        let (from, to) = (T::of(earlier), T::of(later));
-        let change = from.distance(to);
-        if to < from {
-            return change <= self.limit && change.tenfold() <= from.distance(T::default());
-        }
-        change <= self.limit
-            || change.is_no_faster(later.ticks.abs_diff(earlier.ticks), self.limit, self.ticks_per_hour)
     }
 }

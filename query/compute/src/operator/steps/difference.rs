@@ -9,18 +9,14 @@ use super::Series;
 use super::number::Number;
 use super::readings::{Readings, Stretch, mistyped};
 use super::rows::Numbers;
-use super::small_drops::SmallDrops;
 use crate::function::counter::{Counter, CounterEvent, CounterFunction, Previous, Reading, Rule};
 
 /// Appends the steps or the resets to `columns`, and returns the state of the last table.
-pub(super) fn append(
-    readings: &Readings<'_>,
-    small_drops: &SmallDrops,
-    columns: &mut Vec<ArrayRef>,
-) -> DfResult<Previous> {
+pub(super) fn append(readings: &Readings<'_>, columns: &mut Vec<ArrayRef>) -> DfResult<Previous> {
     let (Series { counter, function }, numbers) = (readings.series, &readings.values.numbers);
     let (stretches, last) = readings.stretches(|rows, previous| {
-        Some(previous.advance(Rule::Increase, readings.rows.last_reading(readings.values, rows)?))
+        previous.advance(Rule::Increase, readings.rows.last_reading(readings.values, rows)?);
+        Some(())
     })?;
     if function == CounterFunction::Event {
         columns.push(match numbers {
@@ -32,13 +28,6 @@ pub(super) fn append(
     columns.push(readings.step_column(steps(counter, numbers, &stretches)?, &stretches)?);
     if function == CounterFunction::Rate {
         columns.push(spans(readings, &stretches)?);
-    }
-    let latest_drop = match numbers {
-        Numbers::Float(values) => latest_small_drop::<f64>(values, &readings.rows.ticks, &stretches)?,
-        Numbers::Exact(values) => latest_small_drop::<i128>(values, &readings.rows.ticks, &stretches)?,
-    };
-    if let Some(ticks) = latest_drop {
-        small_drops.note(ticks);
     }
     Ok(last)
 }
@@ -68,21 +57,16 @@ fn spans(readings: &Readings<'_>, stretches: &[Stretch]) -> DfResult<ArrayRef> {
     Ok(Arc::new(Float64Array::new(spans.into(), readings.validity(stretches))))
 }
 
-/// The event of each row. Without a maximum, every drop is a reset.
+/// The event of each row. Without a maximum, no drop is a wrap.
 fn resets<T: Number>(values: &[T], stretches: &[Stretch]) -> DfResult<ArrayRef> {
-    let event = |previous: T, value: T| (value < previous).then_some(CounterEvent::Reset.name());
+    let event = |previous: T, value: T| is_reset(previous, value).then_some(CounterEvent::Reset.name());
     Ok(Arc::new(StringArray::from(map_pairs(values, stretches, T::of, event)?)))
 }
 
-/// The latest time at which a reading has dropped by less than 10 %. Such a drop is never a wrap.
-fn latest_small_drop<T: Number>(values: &[T], ticks: &[i64], stretches: &[Stretch]) -> DfResult<Option<i64>> {
-    let is_small = |previous: T, value: T| value < previous && previous.minus(value).tenfold() < previous;
-    let drops = map_pairs(values, stretches, T::of, is_small)?;
-    // Without an early exit, the loop is vectorized.
-    if !drops.iter().fold(false, |any, is_drop| any | is_drop) {
-        return Ok(None);
-    }
-    Ok(ticks.iter().zip(drops).filter_map(|(ticks, is_drop)| is_drop.then_some(*ticks)).max())
+/// A drop of less than 10 % is a negative step. Taking it for a reset would count the whole counter again.
+#[inline]
+fn is_reset<T: Number>(previous: T, value: T) -> bool {
+    (value < previous) & (previous.minus(value).tenfold() >= previous)
 }
 
 /// It has only selections, so that a loop over it is vectorized.
@@ -90,13 +74,13 @@ fn latest_small_drop<T: Number>(values: &[T], ticks: &[i64], stretches: &[Stretc
 fn float_step(previous: f64, value: f64, maximum: f64) -> f64 {
     let wrapped = maximum - previous + value;
     let after_drop = if (previous <= maximum) & (wrapped < maximum / 2.0) { wrapped } else { value };
-    if value >= previous { value - previous } else { after_drop }
+    if is_reset(previous, value) { after_drop } else { value - previous }
 }
 
 /// A step that overflows has more digits than any decimal.
 #[inline]
 fn exact_step(previous: i128, value: i128, maximum: Option<i128>, is_integer: bool) -> i128 {
-    if value >= previous {
+    if !is_reset(previous, value) {
         return value.saturating_sub(previous);
     }
     let Some(maximum) = maximum.filter(|maximum| previous <= *maximum) else { return value };

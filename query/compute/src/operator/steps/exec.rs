@@ -16,10 +16,9 @@ use datafusion::physical_plan::{
 };
 use futures::StreamExt as _;
 
-use super::Steps;
 use super::history::{self, History};
 use super::run::Run;
-use super::small_drops::SmallDrops;
+use super::{Findings, Steps};
 use crate::memory::QueryMemory;
 use crate::operator::node::Batches;
 use crate::operator::scan::VnodeScan;
@@ -78,8 +77,8 @@ impl StepsExec {
         let history = History::of(&self.input, partition, context)?;
         let memory = QueryMemory::of(context).reservation("readings of counters");
         let bounds = history::scan_of(&self.input)?.and_then(VnodeScan::bounds).cloned();
-        let (steps, small_drops) = (self.steps.clone(), SmallDrops::of(context));
-        let run = Run::new(steps, rows, history, bounds, Arc::clone(&output), memory, small_drops);
+        let (steps, findings) = (self.steps.clone(), Findings::of(context));
+        let run = Run::new(steps, rows, history, bounds, Arc::clone(&output), memory, findings);
         Ok((run.batches(), output))
     }
 }

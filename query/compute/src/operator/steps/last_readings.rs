@@ -124,16 +124,15 @@ impl ReadingSearch {
             for (index, (mut search, scale)) in searches.into_iter().zip(&self.scales).enumerate() {
                 let earlier = earlier.counters.get(index).cloned().unwrap_or_default();
                 // Without a new reading, the scale may be unknown.
-                if search.previous().b.is_none() {
+                if !search.has_readings() {
                     counters.push(earlier);
                     continue;
                 }
                 if search.is_open {
                     search.add_stored(&earlier, *scale)?;
                 }
-                let previous = search.previous();
-                let readings = previous.a.into_iter().chain(previous.b);
-                counters.push(LastReadings { readings: readings.map(|at| at.to_stored(*scale)).collect() });
+                let readings = search.previous().readings().map(|at| at.to_stored(*scale)).collect();
+                counters.push(LastReadings { readings });
             }
             found.push((name, counters));
         }

@@ -10,7 +10,12 @@ pub(super) trait Number: Copy + Default + PartialOrd {
 
     fn at(self, ticks: i64) -> Reading;
 
+    fn plus(self, other: Self) -> Self;
+
     fn minus(self, other: Self) -> Self;
+
+    /// An exact number stays unscaled.
+    fn to_float(self) -> f64;
 
     fn tenfold(self) -> Self;
 
@@ -31,8 +36,16 @@ impl Number for f64 {
         Reading { ticks, float: self, exact: 0 }
     }
 
+    fn plus(self, other: Self) -> Self {
+        self + other
+    }
+
     fn minus(self, other: Self) -> Self {
         self - other
+    }
+
+    fn to_float(self) -> f64 {
+        self
     }
 
     fn tenfold(self) -> Self {
@@ -53,8 +66,16 @@ impl Number for i128 {
         Reading { ticks, float: 0.0, exact: self }
     }
 
+    fn plus(self, other: Self) -> Self {
+        self.saturating_add(other)
+    }
+
     fn minus(self, other: Self) -> Self {
         self.saturating_sub(other)
+    }
+
+    fn to_float(self) -> f64 {
+        self as f64
     }
 
     fn tenfold(self) -> Self {

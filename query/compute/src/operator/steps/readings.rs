@@ -8,13 +8,16 @@ use arrow::buffer::NullBuffer;
 use datafusion::common::{Result as DfResult, internal_err};
 use model::DECIMAL_DIGITS_MAX;
 
-use super::Series;
+use super::mixtures::Mixtures;
 use super::rows::{Numbers, Rows, Values};
+use super::{Grouping, Series};
 use crate::error::Invariant as _;
 use crate::function::counter::{Counter, Previous, Reading};
 
 pub(super) struct Readings<'r> {
     pub(super) series: Series,
+    pub(super) grouping: Grouping,
+    pub(super) mixtures: &'r Mixtures,
     pub(super) rows: &'r Rows,
     pub(super) values: &'r Values,
     pub(super) ns_per_tick: i64,
@@ -31,21 +34,36 @@ pub(super) struct Stretch {
 }
 
 impl Readings<'_> {
-    /// The stretches in the order of their rows, and the state of the last table. `advance` gives the state after a
-    /// stretch from the one before it.
+    /// The stretches in the order of their rows, and the state of the last table. `advance` moves the state
+    /// past a stretch.
     pub(super) fn stretches(
         &self,
-        mut advance: impl FnMut(Range<usize>, Previous) -> Option<Previous>,
+        mut advance: impl FnMut(Range<usize>, &mut Previous) -> Option<()>,
     ) -> DfResult<(Vec<Stretch>, Previous)> {
         let (mut stretches, mut previous) = (Vec::new(), Previous::default());
         for ((_, range), start) in self.rows.tables.iter().zip(&self.starts) {
-            previous = *start;
+            previous.clone_from(start);
             for rows in self.values.stretches(range.clone()) {
-                stretches.push(Stretch { rows: rows.clone(), previous: previous.b });
-                previous = advance(rows, previous).invariant("a stretch of readings is in its batch")?;
+                stretches.push(Stretch { rows: rows.clone(), previous: previous.last() });
+                advance(rows, &mut previous).invariant("a stretch of readings is in its batch")?;
             }
         }
         Ok((stretches, previous))
+    }
+
+    /// The first time that two readings of a table share.
+    pub(super) fn shared_time(&self) -> Option<i64> {
+        self.rows.tables.iter().zip(&self.starts).find_map(|((_, range), start)| {
+            let ticks = self.rows.ticks.get(range.clone())?;
+            let mut last = start.values().back().map(|value| value.last_ticks);
+            // Without an early exit, the loop is vectorized.
+            let has_ties = ticks.iter().zip(ticks.get(1..)?).fold(false, |any, (a, b)| any | (a == b));
+            if !has_ties && ticks.first().copied() != last {
+                return None;
+            }
+            let times = range.clone().filter_map(|row| self.rows.reading(self.values, row));
+            times.map(|reading| reading.ticks).find(|ticks| last.replace(*ticks) == Some(*ticks))
+        })
     }
 
     /// The column with `steps`, which has a number for each row.

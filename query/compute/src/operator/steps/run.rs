@@ -11,14 +11,15 @@ use arrow_schema::SchemaRef;
 use datafusion::common::{DataFusionError, Result as DfResult};
 use futures::{StreamExt as _, stream};
 
+use super::edges::Edges;
 use super::history::{History, Searches};
+use super::mixtures::Mixtures;
 use super::readings::Readings;
 use super::rows::{Rows, ns_per_tick};
 use super::search::Search;
-use super::small_drops::SmallDrops;
-use super::{Steps, consumption, difference};
+use super::{Findings, Steps, consumption, difference};
 use crate::error::to_datafusion;
-use crate::function::counter::{Previous, Rule};
+use crate::function::counter::{CounterFunction, Previous, Rule};
 use crate::memory::Reservation;
 use crate::operator::node::Batches;
 use crate::source::ScanBounds;
@@ -34,7 +35,8 @@ pub(super) struct Run {
     bounds: Option<Arc<ScanBounds>>,
     output: SchemaRef,
     memory: Reservation,
-    small_drops: Arc<SmallDrops>,
+    mixtures: Mixtures,
+    edges: Option<Edges>,
     waiting: VecDeque<Rows>,
     /// For the tables of `waiting`.
     searches: Searches,
@@ -52,8 +54,13 @@ impl Run {
         bounds: Option<Arc<ScanBounds>>,
         output: SchemaRef,
         memory: Reservation,
-        small_drops: Arc<SmallDrops>,
+        findings: Arc<Findings>,
     ) -> Self {
+        // Only the queries of streams have bounds.
+        let (mixtures, edges) = match bounds {
+            Some(_) => (Mixtures::Note(findings), None),
+            None => (Mixtures::Fail, Edges::of(&steps, findings)),
+        };
         Self {
             previous: vec![Previous::default(); steps.series.len()],
             steps,
@@ -62,7 +69,8 @@ impl Run {
             bounds,
             output,
             memory,
-            small_drops,
+            mixtures,
+            edges,
             waiting: VecDeque::new(),
             searches: Searches::new(),
             table: String::new(),
@@ -74,7 +82,12 @@ impl Run {
             if run.waiting.is_empty() {
                 run.read().await?;
             }
-            let Some(rows) = run.waiting.pop_front() else { return Ok::<_, DataFusionError>(None) };
+            let Some(rows) = run.waiting.pop_front() else {
+                if let Some(edges) = run.edges.take() {
+                    edges.finish();
+                }
+                return Ok::<_, DataFusionError>(None);
+            };
             let batch = run.append_steps(&rows)?;
             Ok(Some((batch, run)))
         });
@@ -85,7 +98,7 @@ impl Run {
     async fn read(&mut self) -> DfResult<()> {
         self.searches.clear();
         self.memory.resize(0).map_err(to_datafusion)?;
-        let mut bytes = 0;
+        let (mut bytes, mut search_bytes) = (0, 0);
         while let Some(input) = &mut self.input {
             let Some(batch) = input.next().await.transpose()? else {
                 self.input = None;
@@ -97,11 +110,14 @@ impl Run {
             let rows = Rows::of(batch, &self.steps, self.bounds.as_deref())?;
             if self.history.is_some() || self.bounds.as_ref().is_some_and(|bounds| !bounds.tables.is_empty())
             {
-                self.open_searches(&rows);
+                search_bytes += self.open_searches(&rows);
             }
             bytes += rows.bytes();
             self.waiting.push_back(rows);
-            if self.searches.is_empty() || bytes >= WAITING_BYTES_MAX || self.memory.resize(bytes).is_err() {
+            if self.searches.is_empty()
+                || bytes >= WAITING_BYTES_MAX
+                || self.memory.resize(bytes + search_bytes).is_err()
+            {
                 break;
             }
         }
@@ -124,21 +140,24 @@ impl Run {
         Ok(())
     }
 
-    /// Opens a search for each series of a table whose first reading may be in `rows`.
-    fn open_searches(&mut self, rows: &Rows) {
+    /// Opens a search for each series of a table whose first reading may be in `rows`. Returns the bytes that they can need.
+    fn open_searches(&mut self, rows: &Rows) -> usize {
+        let mut bytes = 0;
         for (name, range) in &rows.tables {
             for (index, (values, previous)) in rows.series.iter().zip(&self.previous).enumerate() {
-                let is_known = previous.b.is_some() && *name == self.table;
+                let is_known = previous.last().is_some() && *name == self.table;
                 if is_known || rows.last_reading(values, range.clone()).is_none() {
                     continue;
                 }
                 let closed = || self.steps.series.iter().map(|series| Search::new(series.rule())).collect();
                 if let Some(search) = self.searches.entry(name.clone()).or_insert_with(closed).get_mut(index)
                 {
+                    bytes += if search.is_open { 0 } else { search.bytes_max() };
                     search.is_open = true;
                 }
             }
         }
+        bytes
     }
 
     /// `rows` follow those of the last call.
@@ -147,9 +166,18 @@ impl Run {
         let ns_per_tick = ns_per_tick(&self.output, &self.steps)?;
         for (index, (series, values)) in self.steps.series.iter().zip(&rows.series).enumerate() {
             let starts = rows.tables.iter().map(|(name, _)| self.start(name, index)).collect();
-            let readings = Readings { series: *series, rows, values, ns_per_tick, starts };
+            let (grouping, mixtures) = (self.steps.grouping, &self.mixtures);
+            let readings =
+                Readings { series: *series, grouping, mixtures, rows, values, ns_per_tick, starts };
+            // COUNTER_EVENT is how a user looks at the readings of such tables.
+            if series.function != CounterFunction::Event {
+                check_keys(&readings)?;
+                if let Some(edges) = &mut self.edges {
+                    edges.note(&self.steps, index, &readings)?;
+                }
+            }
             states.push(match series.rule() {
-                Rule::Increase => difference::append(&readings, &self.small_drops, &mut columns)?,
+                Rule::Increase => difference::append(&readings, &mut columns)?,
                 Rule::Consumption => consumption::append(&readings, &mut columns)?,
             });
         }
@@ -163,8 +191,19 @@ impl Run {
     /// What precedes the next rows of `table` in a series.
     fn start(&self, table: &str, series: usize) -> Previous {
         let carried =
-            self.previous.get(series).filter(|previous| previous.b.is_some() && table == self.table);
+            self.previous.get(series).filter(|previous| previous.last().is_some() && table == self.table);
         let found = || self.searches.get(table)?.get(series).map(Search::previous);
-        carried.copied().or_else(found).unwrap_or_default()
+        carried.cloned().or_else(found).unwrap_or_default()
+    }
+}
+
+/// A composite key usually tells devices apart.
+fn check_keys(readings: &Readings<'_>) -> DfResult<()> {
+    if let Some(&ticks) = readings.rows.ticks.first().filter(|_| readings.grouping.by_key) {
+        return readings.mixtures.report(ticks, "the query groups its readings by a key column");
+    }
+    match readings.shared_time() {
+        Some(ticks) => readings.mixtures.report(ticks, "two of its readings have the same time"),
+        None => Ok(()),
     }
 }

@@ -6,50 +6,52 @@
 use model::Result;
 use model::horizon::LastReadings;
 
-use crate::function::counter::{Previous, Reading, Rule};
+use crate::function::counter::{Previous, REMEMBERED_VALUES, Reading, Remembered, Rule};
 
-/// For CONSUMPTION, `a` has the time of the first reading with its value. Only a third value shows where that is.
-const READINGS_MAX: usize = 3;
+/// The oldest remembered value has the time of its first reading. Only one more value shows where that is.
+const VALUES_MAX: usize = REMEMBERED_VALUES + 1;
 
-/// Both lists have the last readings that count if nothing precedes their rows, in time order.
+/// Both states are those that their rows give if nothing precedes them.
 #[derive(Debug)]
 pub(super) struct Search {
     pub(super) rule: Rule,
     pub(super) is_open: bool,
     /// From the current round.
-    round: Vec<Reading>,
+    round: Previous,
     /// From all finished rounds.
-    found: Vec<Reading>,
+    found: Previous,
 }
 
 impl Search {
     /// It is not open yet.
-    pub(super) const fn new(rule: Rule) -> Self {
-        Self { rule, is_open: false, round: Vec::new(), found: Vec::new() }
+    pub(super) fn new(rule: Rule) -> Self {
+        Self { rule, is_open: false, round: Previous::default(), found: Previous::default() }
+    }
+
+    /// The memory that its states can need.
+    pub(super) const fn bytes_max(&self) -> usize {
+        2 * size_of::<Remembered>() * if matches!(self.rule, Rule::Increase) { 1 } else { VALUES_MAX }
     }
 
     /// Notes the next readings of the current round.
     pub(super) fn note(&mut self, readings: impl IntoIterator<Item = Reading>) {
         for x in readings {
-            if (Previous { a: None, b: self.round.last().copied() }).counts(self.rule, x) {
-                self.round.push(x);
-            }
-            if self.round.len() > READINGS_MAX {
-                self.round.remove(0);
-            }
+            self.round.advance_within(self.rule, x, VALUES_MAX);
         }
     }
 
     /// Closes the search if earlier rows cannot change its result.
     pub(super) fn end_round(&mut self) {
         let later = std::mem::take(&mut self.found);
-        self.note(later);
+        self.note(later.readings());
         self.found = std::mem::take(&mut self.round);
-        self.is_open &= match (self.rule, self.found.as_slice()) {
-            (Rule::Increase, found) => found.is_empty(),
-            // After an earlier reading, a 0 would not count, and could lie between two readings of `a`.
-            (Rule::Consumption, [third, _, _]) => third.is_zero(),
-            (Rule::Consumption, _) => true,
+        let found = self.found.values();
+        self.is_open &= match self.rule {
+            Rule::Increase => found.is_empty(),
+            // After an earlier reading, a 0 would not count, and could lie between two readings of the next value.
+            Rule::Consumption => {
+                found.len() < VALUES_MAX || found.front().is_some_and(|oldest| oldest.first.is_zero())
+            }
         };
     }
 
@@ -62,27 +64,38 @@ impl Search {
         Ok(())
     }
 
-    pub(super) fn previous(&self) -> Previous {
-        self.found.iter().fold(Previous::default(), |previous, x| previous.advance(self.rule, *x))
+    pub(super) fn has_readings(&self) -> bool {
+        self.found.last().is_some()
     }
+
+    pub(super) fn previous(&self) -> Previous {
+        state_after(self.rule, self.found.readings())
+    }
+}
+
+fn state_after(rule: Rule, readings: impl Iterator<Item = Reading>) -> Previous {
+    let mut previous = Previous::default();
+    readings.for_each(|x| previous.advance(rule, x));
+    previous
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Each series of six readings from 0 to 3, in rounds of each length.
+    /// Each series of six readings from 0 to 3 lies where the memory ends, and is searched in rounds of each length.
     #[test]
     fn a_search_finds_the_state_of_reading_from_the_beginning() {
-        for digits in 0..1_i64 << 12 {
-            let reading =
-                |ticks: i64| Reading { ticks, float: 0.0, exact: ((digits >> (2 * ticks)) & 3).into() };
-            let readings = Vec::from_iter((0..6).map(reading));
+        for (digits, later) in (0..1_i64 << 12).zip((61..=63_i64).cycle()) {
+            let value = |ticks: i64| if ticks < 6 { (digits >> (2 * ticks)) & 3 } else { ticks };
+            let reading = |ticks: i64| Reading { ticks, float: 0.0, exact: value(ticks).into() };
+            let readings = Vec::from_iter((0..6 + later).map(reading));
             for rule in [Rule::Increase, Rule::Consumption] {
-                let expected = readings.iter().fold(Previous::default(), |state, x| state.advance(rule, *x));
+                let expected = state_after(rule, readings.iter().copied());
                 for length in 1..=4 {
                     let mut search = Search { is_open: true, ..Search::new(rule) };
-                    for round in readings.rchunks(length) {
+                    let (first, rest) = readings.split_at(6);
+                    for round in [rest].into_iter().chain(first.rchunks(length)) {
                         if search.is_open {
                             search.note(round.iter().copied());
                             search.end_round();

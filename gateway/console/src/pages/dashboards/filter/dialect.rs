@@ -4,6 +4,7 @@ use query::ast::{
     At, BinaryOp, Expr, JoinKind, Query, Rewriter, Select, SelectItem, SetExpr, TableRef, Window, any, walk,
 };
 use query::function::is_non_scalar;
+use query::plan::shifts_rows;
 
 use super::{ColumnName, Conditions, Filter, Shape, Source, TIME_ALIASES, outer_joined};
 use crate::pages::dashboards::tables::{TBNAME, Table};
@@ -190,13 +191,9 @@ impl<'a> Walker<'a, '_> {
     }
 }
 
-/// Whether the row at the end of the range counts instead of that at its start. A meter's reading tells what was used before it.
+/// Whether the row at the end of the range counts instead of that at its start, and the planner does not see to that.
 fn closes_right(select: &Select) -> bool {
-    let is_consumption = |expr: &Expr| matches!(expr, Expr::Function { name, .. } if name == "consumption");
-    match &select.window {
-        Some(window) => matches!(window, Window::Interval { closes_right: true, .. }),
-        None => select.expressions().into_iter().any(|expr| any(expr, is_consumption)),
-    }
+    select.window.as_ref().is_some_and(Window::closes_right) && !shifts_rows(select, &[])
 }
 
 fn add_keys(select: &mut Select) {

@@ -88,13 +88,13 @@ fn a_plain_query_gets_the_range_the_tag_and_its_keys() {
 }
 
 #[test]
-fn the_reading_at_the_end_of_the_range_counts_for_a_meter() {
+fn the_range_of_windows_that_are_closed_right_includes_its_end() {
     let [first, end] = PERIOD.bounds();
     let closed = format!("WHERE `ts` > TIMESTAMP '{first}' AND `ts` <= TIMESTAMP '{end}'");
     for (items, window, range) in [
-        ("CONSUMPTION(t, 5) * 2", "", closed.as_str()),
+        ("CONSUMPTION(t, 5) * 2", "", "WHERE RANGE"),
         ("_wstart, sum(t)", "INTERVAL(1d) CLOSED RIGHT", closed.as_str()),
-        ("_wstart, CONSUMPTION(t, 5)", "INTERVAL(1d)", "WHERE RANGE"),
+        ("_wstart, CONSUMPTION(t, 5)", "INTERVAL(1d) CLOSED RIGHT", "WHERE RANGE"),
     ] {
         let sql = |range| format!("SELECT {items} FROM s {range} {window}");
         assert_dialect(&sql(""), None, &sql(range));
