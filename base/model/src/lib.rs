@@ -100,7 +100,7 @@ pub use ids::{
     ColumnId, ConsumerId, DatabaseId, DnodeId, Epoch, SchemaVersion, TableUid, TopicId, Version, VgroupId,
 };
 pub use log_limit::{LogLimit, Moment};
-pub use newer_names::{NEWER_NAMES, NewerNames};
+pub use newer_names::{NEWER_NAMES, NewerNames, calls as calls_function};
 pub use number_text::{is_missing_marker, number_in_text};
 pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minutes_text};
 pub use origin::Origin;

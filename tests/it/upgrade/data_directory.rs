@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use wal::{Disk, StdDisk};
 
-use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, verify};
+use super::fixture::{Fixture, ROUNDS, WITHOUT_EXECUTOR, await_rows, verify};
 use crate::support::{PATIENCE, Server};
 
 #[test]
@@ -50,6 +50,25 @@ fn metadata_of_format_11_is_replayed_at_its_level_and_then_raised() {
 #[test]
 fn format_12_opens_with_all_its_data() {
     check_with(&Fixture::named("format-12"), &WITHOUT_EXECUTOR);
+}
+
+#[test]
+fn a_view_of_format_12_recomputes_the_counters_that_are_not_final() {
+    let mut server = Fixture::named("format-12").unpack();
+    server.reconfigure(&WITHOUT_EXECUTOR, None);
+    server.start_again();
+    let status = "SELECT message IS NULL, CAST(final_until AS BIGINT) FROM information_schema.ins_streams \
+        WHERE stream_name = 'billed_@.hourly'";
+    for round in ROUNDS {
+        // The last result of INCREASE was 1009. The second one begins at a reading that only the horizon has.
+        await_rows(
+            &server,
+            round,
+            "SELECT used, increased FROM billed_@.hourly ORDER BY ts",
+            "10,10 100,100 -1,-1",
+        );
+        await_rows(&server, round, status, "true,-2208985200000");
+    }
 }
 
 #[test]

@@ -122,6 +122,7 @@ impl MnodeState {
             }
             ClusterCommand::RaiseLevel { level } => {
                 self.raise_durability(*level);
+                self.recount_streams(*level);
                 self.cluster.level = self.cluster.level.max(Some(*level));
             }
         }

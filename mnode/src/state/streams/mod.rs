@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::stream::{Backfill, Stream, StreamId, StreamProgress};
-use model::{Code, DatabaseInfo, Error, Result, TableUid, Version, VgroupId};
+use model::{ClusterLevel, Code, DatabaseInfo, Error, Result, TableUid, Version, VgroupId};
 use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
@@ -18,6 +18,9 @@ use crate::spec::Access;
 const STREAMS_MAX: usize = 256;
 /// More than the number of streams that can be created while a backup is taken.
 const RESTORE_ID_GAP: u64 = 1 << 20;
+/// The level that has changed the results of [`COUNTER_FUNCTIONS`].
+const COUNTER_RULES_LEVEL: u32 = 13;
+const COUNTER_FUNCTIONS: [&str; 4] = ["consumption", "counter_event", "increase", "rate"];
 
 /// A statement that changes a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +115,25 @@ impl MnodeState {
             streams.last_id += 1;
             stream.id = StreamId(streams.last_id);
             stream.progress.backfill = Some(Backfill::default());
+        }
+    }
+
+    /// Makes the streams with counters recompute the windows that are not final, because level 13 has other rules for
+    /// steps. Call it before the level becomes `new_level`.
+    pub(super) fn recount_streams(&mut self, new_level: ClusterLevel) {
+        if self.level().number() >= COUNTER_RULES_LEVEL || new_level.number() < COUNTER_RULES_LEVEL {
+            return;
+        }
+        let has_counter =
+            |stream: &Stream| COUNTER_FUNCTIONS.iter().any(|name| model::calls_function(&stream.sql, name));
+        for stream in self.streams.by_name.values_mut().filter(|stream| has_counter(stream)) {
+            let Stream { progress, epoch, .. } = Arc::make_mut(stream);
+            // The oldest time of the results and of an unfinished pass. `None` is older than any.
+            let passes = progress.backfill.iter().map(|pass| pass.since);
+            if let Some(since) = passes.chain(progress.min_time.map(Some)).min() {
+                progress.backfill = Some(Backfill { since, ..Backfill::default() });
+                *epoch += 1;
+            }
         }
     }
 

@@ -207,3 +207,22 @@ fn a_stream_holds_the_wal_from_its_checkpoint_until_it_is_dropped() {
     change(state, StreamChange::Drop { id }).unwrap();
     assert!(state.service_readers(VgroupId(2)).is_empty());
 }
+
+#[test]
+fn level_13_recomputes_the_streams_with_counters_once() {
+    let mut state = with_tables(3);
+    let raise = |state: &mut MnodeState, level| {
+        run(state, Command::Cluster(ClusterCommand::RaiseLevel { level })).unwrap();
+        Vec::from_iter(state.streams().map(|stream| (stream.epoch, stream.progress.backfill.clone())))
+    };
+    raise(&mut state, ClusterLevel::PREVIOUS);
+    for (target, sql) in [(1, "SELECT Increase (v)"), (2, "SELECT IRATE(rate)")] {
+        let StreamChange::Create { mut stream, .. } = definition(&state, 0, target) else { unreachable!() };
+        (stream.sql, stream.progress.min_time) = (sql.to_owned(), Some(7));
+        change(&mut state, StreamChange::Create { stream, if_not_exists: false }).unwrap();
+    }
+    assert_eq!(raise(&mut state, ClusterLevel::PREVIOUS), [(0, None), (0, None)]);
+    let expected = [(1, Some(Backfill { since: Some(7), ..Backfill::default() })), (0, None)];
+    assert_eq!(raise(&mut state, ClusterLevel::NEWEST), expected);
+    assert_eq!(raise(&mut state, ClusterLevel::NEWEST), expected);
+}
