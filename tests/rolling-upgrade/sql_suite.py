@@ -8,6 +8,8 @@ from pathlib import Path
 from waiting import note
 
 CAPTURED = Path(__file__).parent / "../oracle/sql.jsonl"
+# Marks the cases of differences.tsv that the previous release answers as they were captured.
+CHANGED = "NULL instead of an invented"
 TABLES, ROWS = 12, 300
 AGGREGATES = (
     "COUNT(*), COUNT(DISTINCT v), SUM(v), AVG(v), MIN(v), MAX(v), SPREAD(v), STDDEV(v), FIRST(v), LAST(s), "
@@ -27,9 +29,13 @@ MERGED = [
 
 
 def captured_queries():
-    """By time zone and setup. It selects the same ones as tests/it/cluster/queries.rs."""
+    """By time zone and setup. It selects the same ones as tests/it/cluster/queries.rs, apart from `CHANGED`."""
     by_setup = defaultdict(list)
+    differences = CAPTURED.with_name("differences.tsv").read_text().splitlines()
+    changed = {line.split("\t")[0] for line in differences if CHANGED in line}
     for case in map(json.loads, CAPTURED.read_text().splitlines()):
+        if case["id"] in changed:
+            continue
         if case["sql"].lstrip("( ").lower().startswith("select") and "error" not in case and case["area"] != "show":
             by_setup[case.get("zone", "UTC"), tuple(case["setup"])].append((case["sql"], case.get("ordered", True)))
     return {key: queries for key, queries in by_setup.items() if len(queries) > 2}

@@ -1,4 +1,4 @@
-//! Text as a number in an alert's condition. Where a query reads `unavailable` as 0 or fails, an alert reads NULL.
+//! Text as a number in an alert's condition. Where a query reads `21 C` as 21 or fails, an alert reads NULL.
 
 use std::sync::Arc;
 

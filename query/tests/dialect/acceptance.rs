@@ -154,7 +154,7 @@ fn expressions_79_to_98() {
     answer(
         &s,
         "SELECT CAST('12abc' AS INT),CAST('abc' AS INT),CAST(300 AS TINYINT),CAST(3.99 AS INT),CAST('hello' AS VARCHAR(3))",
-        json!([[12, 0, 44, 3, "hel"]]),
+        json!([[12, null, null, 3, "hel"]]),
     );
     answer(
         &s,

@@ -78,7 +78,6 @@ fn expressions_have_exact_values_and_documented_types() {
     for (source, value) in [
         ("1.005", "1.01"),
         ("' 2.5kg'", "2.50"),
-        ("'x'", "0.00"),
         ("true", "1.00"),
         ("-12345678901234567890.125", "-12345678901234567890.13"),
     ] {

@@ -1,16 +1,15 @@
-//! CAST, which never fails on bad data: numbers wrap, text gives the number it begins with, bad times are the epoch.
-//! The exception is a value that overflows a DECIMAL.
+//! CAST. Text gives the number that it begins with. Text without a number or time, and a number that does not fit, give NULL.
+//! Only a value that overflows a DECIMAL is an error.
 
 use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryArray, BooleanArray, Float64Array, Int64Array,
-    PrimitiveArray, StringArray, StringBuilder,
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
+    StringArray, StringBuilder,
 };
 use arrow::datatypes::{
-    Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, UInt8Type,
-    UInt16Type, UInt32Type, UInt64Type,
+    DECIMAL128_MAX_PRECISION, Decimal128Type, Float32Type, Float64Type, Int64Type, UInt64Type,
 };
 use arrow_schema::DataType as Arrow;
 use datafusion::common::{Result as DfResult, ScalarValue};
@@ -18,7 +17,7 @@ use model::{Code, DataType, Decimal, Error, Precision, Result, Zone};
 use sql::literal::{Raw, parse_binary};
 
 use super::kernel::Kernel;
-use super::number_text::{general, prefix_double, prefix_integer, prefix_unsigned};
+use super::number_text::{general, prefix_double, prefix_integer};
 use super::registry::Registry;
 use super::text_length::bytes_max;
 use super::vector::{bits, text, widen};
@@ -160,19 +159,11 @@ fn lossless(from: Ty, to: DataType) -> bool {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "integers wrap by the dialect's rule")]
 fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<ArrayRef> {
     Ok(match to {
         DataType::Bool => Arc::new(to_bool(array)?),
-        DataType::TinyInt => wrapped::<Int8Type>(array, |v| v as i8)?,
-        DataType::SmallInt => wrapped::<Int16Type>(array, |v| v as i16)?,
-        DataType::Int => wrapped::<Int32Type>(array, |v| v as i32)?,
-        DataType::BigInt => wrapped::<Int64Type>(array, |v| v)?,
-        DataType::UTinyInt => wrapped::<UInt8Type>(array, |v| v as u8)?,
-        DataType::USmallInt => wrapped::<UInt16Type>(array, |v| v as u16)?,
-        DataType::UInt => wrapped::<UInt32Type>(array, |v| v as u32)?,
-        DataType::UBigInt => to_unsigned(array)?,
-        DataType::Float => Arc::new(to_double(array)?.unary::<_, Float32Type>(|v| v as f32)),
+        _ if to.is_integer() => to_integer(array, &to.arrow(calendar.precision))?,
+        DataType::Float => Arc::new(to_double(array)?.unary_opt::<_, Float32Type>(to_float)),
         DataType::Double => Arc::new(to_double(array)?),
         DataType::Timestamp => to_timestamp(array, calendar.precision, calendar.zone)?,
         target @ (DataType::Varchar(_) | DataType::NChar(_)) => Arc::new(to_text(array, target)?),
@@ -180,39 +171,33 @@ fn convert(array: &ArrayRef, to: DataType, calendar: Calendar) -> DfResult<Array
     })
 }
 
-fn wrapped<T: ArrowPrimitiveType>(array: &ArrayRef, narrow: impl Fn(i64) -> T::Native) -> DfResult<ArrayRef> {
-    Ok(Arc::new(to_integer(array)?.unary::<_, T>(narrow)))
-}
-
-/// 64 bits of an integer of either sign: floats lose their fraction, text gives the integer that it begins with.
-#[expect(clippy::cast_possible_truncation, reason = "a float beyond 64 bits is clipped")]
-fn to_integer(array: &ArrayRef) -> DfResult<Int64Array> {
-    Ok(match array.data_type() {
-        Arrow::Utf8 => Int64Array::from_unary(array.as_string::<i32>(), prefix_integer),
-        Arrow::Boolean => Int64Array::from_unary(array.as_boolean(), i64::from),
-        Arrow::Float32 | Arrow::Float64 => to_double(array)?.unary(|v| v as i64),
-        Arrow::UInt64 => array.as_primitive::<UInt64Type>().unary(u64::cast_signed),
-        Arrow::Decimal128(..) => decimal::convert::integers(array)?,
-        _ => widen::cast(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone(),
-    })
-}
-
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "wraps by the dialect's rule")]
-fn to_unsigned(array: &ArrayRef) -> DfResult<ArrayRef> {
-    let values: PrimitiveArray<UInt64Type> = match array.data_type() {
-        Arrow::Utf8 => PrimitiveArray::from_unary(array.as_string::<i32>(), prefix_unsigned),
-        Arrow::Float32 | Arrow::Float64 => {
-            to_double(array)?.unary(|v| if v < 0.0 { (v as i64).cast_unsigned() } else { v as u64 })
+/// Arrow's cast drops the fraction, and gives NULL for a number outside the range of `to`.
+fn to_integer(array: &ArrayRef, to: &Arrow) -> DfResult<ArrayRef> {
+    let numbers: ArrayRef = match array.data_type() {
+        Arrow::Utf8 => {
+            let whole: Decimal128Array =
+                array.as_string::<i32>().iter().map(|text| prefix_integer(text?)).collect();
+            Arc::new(whole.with_data_type(Arrow::Decimal128(DECIMAL128_MAX_PRECISION, 0)))
         }
-        _ => to_integer(array)?.unary(i64::cast_unsigned),
+        Arrow::Timestamp(..) => widen::cast(array, &Arrow::Int64)?,
+        _ => Arc::clone(array),
     };
-    Ok(Arc::new(values))
+    Ok(widen::cast(&numbers, to)?)
+}
+
+fn to_bigint(array: &ArrayRef) -> DfResult<Int64Array> {
+    Ok(to_integer(array, &Arrow::Int64)?.as_primitive::<Int64Type>().clone())
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "FLOAT holds the nearest value, and overflow is checked")]
+fn to_float(value: f64) -> Option<f32> {
+    Some(value as f32).filter(|narrow| narrow.is_finite() == value.is_finite())
 }
 
 fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
     Ok(match array.data_type() {
-        Arrow::Utf8 => Float64Array::from_unary(array.as_string::<i32>(), prefix_double),
-        Arrow::Boolean | Arrow::Timestamp(..) => to_integer(array)?.unary(|v| v as f64),
+        Arrow::Utf8 => array.as_string::<i32>().iter().map(|text| prefix_double(text?)).collect(),
+        Arrow::Boolean | Arrow::Timestamp(..) => to_bigint(array)?.unary(|v| v as f64),
         Arrow::Decimal128(..) => decimal::convert::doubles(array)?,
         _ => widen::cast(array, &Arrow::Float64)?.as_primitive::<Float64Type>().clone(),
     })
@@ -220,17 +205,22 @@ fn to_double(array: &ArrayRef) -> DfResult<Float64Array> {
 
 fn to_bool(array: &ArrayRef) -> DfResult<BooleanArray> {
     if let Some(texts) = array.as_string_opt::<i32>() {
-        let truth = |text: &str| text.eq_ignore_ascii_case("true") || prefix_double(text) != 0.0;
-        return Ok(BooleanArray::from_unary(texts, truth));
+        let truth = |text: &str| {
+            let word = [("true", true), ("false", false)]
+                .into_iter()
+                .find(|(word, _)| text.eq_ignore_ascii_case(word));
+            word.map(|(_, value)| value).or_else(|| Some(prefix_double(text)? != 0.0))
+        };
+        return Ok(texts.iter().map(|text| truth(text?)).collect());
     }
     let doubles = to_double(array)?;
     Ok(BooleanArray::new(bits::pack(doubles.values(), |v| v != 0.0), doubles.nulls().cloned()))
 }
 
 fn to_timestamp(array: &ArrayRef, precision: Precision, zone: Zone) -> DfResult<ArrayRef> {
-    let ticks = match array.as_string_opt::<i32>() {
-        Some(texts) => Int64Array::from_unary(texts, |text| parse_time(text, precision, zone).unwrap_or(0)),
-        None => to_integer(array)?,
+    let ticks: Int64Array = match array.as_string_opt::<i32>() {
+        Some(texts) => texts.iter().map(|text| parse_time(text?, precision, zone)).collect(),
+        None => to_bigint(array)?,
     };
     Ok(arrow::compute::cast(&ticks, &DataType::Timestamp.arrow(precision))?)
 }
@@ -257,7 +247,7 @@ fn to_text(array: &ArrayRef, target: DataType) -> DfResult<StringArray> {
             let decimal = |unscaled| Decimal { unscaled, scale: scale.cast_unsigned() };
             printed(array.as_primitive::<Decimal128Type>().iter().map(|v| v.map(decimal)), target)
         }
-        _ => printed(to_integer(array)?.iter(), target),
+        _ => printed(to_bigint(array)?.iter(), target),
     })
 }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use arrow::array::Float64Array;
 use arrow::datatypes::Int64Type;
+use arrow_schema::DataType as Arrow;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{self, Expr, Operator, lit};
 use model::{Code, DataType, Error, Precision, Result, Zone};
 
 use super::kernel::Kernel;
@@ -13,11 +14,10 @@ use super::number_text::prefix_double;
 use super::registry::Registry;
 use super::{cast, decimal, json};
 use crate::error::to_datafusion;
-use crate::expr::{Ty, Typed};
+use crate::expr::{Ty, Typed, binary};
 
-const TEXT_TO_DOUBLE: Kernel = Kernel::new("text_to_double", |(), args| {
-    args.map_strings::<Float64Array, _>(|text| Some(prefix_double(text)))
-});
+const TEXT_TO_DOUBLE: Kernel =
+    Kernel::new("text_to_double", |(), args| args.map_strings::<Float64Array, _>(prefix_double));
 
 const LOW_BITS: Kernel =
     Kernel::new("low_bits", |(), args| Ok(Arc::new(args.doubles(0)?.unary::<_, Int64Type>(low_bits))));
@@ -38,7 +38,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kernel(CHECKED_BIGINT);
 }
 
-/// As DOUBLE: the type of arithmetic without a DECIMAL. Text gives the number that it begins with.
+/// As DOUBLE: the type of arithmetic without a DECIMAL. Text gives the number that it begins with, or NULL.
 pub fn to_double(value: Typed) -> Result<Typed> {
     let ty = Ty::plain(DataType::Double);
     match value.ty.data {
@@ -72,7 +72,19 @@ pub fn to_bigint(value: Typed, zone: Zone) -> Result<Typed> {
     if value.ty.is_binary() || value.ty.is_json() {
         return Err(not_a_number());
     }
+    if value.ty.data == Some(DataType::UBigInt) {
+        return Typed::bigint(same_bits(value.expr)).folded();
+    }
     cast::cast(value, ty, zone)
+}
+
+/// The BIGINT with the bits of a BIGINT UNSIGNED. Flipping the sign bit and subtracting its value evaluates the operand once.
+fn same_bits(unsigned: Expr) -> Expr {
+    const SIGN: u64 = 1 << 63;
+    let flipped =
+        logical_expr::cast(binary(unsigned, Operator::BitwiseXor, lit(SIGN)), Arrow::Decimal128(20, 0));
+    let sign = lit(ScalarValue::Decimal128(Some(SIGN.into()), 20, 0));
+    logical_expr::cast(binary(flipped, Operator::Minus, sign), Arrow::Int64)
 }
 
 /// The low 64 bits of the integer part. They are all zero from 2^117 on.
@@ -109,7 +121,7 @@ pub(crate) fn common<'v>(values: impl Iterator<Item = &'v Typed> + Clone) -> Ty 
     values.map(|value| value.ty).reduce(wider).unwrap_or(Ty::NULL)
 }
 
-/// `value` as the type that [`common`] chose. Unlike CAST, this does not wrap around.
+/// `value` as the type that [`common`] chose. Unlike in CAST, an integer that does not fit is an error.
 pub(crate) fn to_common(value: Typed, ty: Ty, zone: Zone) -> Result<Typed> {
     match (value.ty.data, ty.data) {
         (Some(DataType::UBigInt), Some(DataType::BigInt)) => checked_bigint(value),

@@ -81,8 +81,10 @@ pub fn unify(left: Typed, right: Typed, zone: Zone) -> Result<Option<(Typed, Typ
     if left.ty.is_string() && right.ty.is_string() {
         return Ok(Some((left, right)));
     }
-    if left.ty.is_bool() && right.ty.is_bool() {
-        return Ok(Some((left, right)));
+    // `'true'` and `'false'` have no number.
+    if [&left, &right].iter().all(|value| value.ty.is_bool() || value.ty.is_string()) {
+        let to_bool = |value| cast::cast(value, Ty::plain(DataType::Bool), zone);
+        return Ok(Some((to_bool(left)?, to_bool(right)?)));
     }
     if let Some(exact) = decimal::compare::unify(&left, &right)? {
         return Ok(Some(exact));

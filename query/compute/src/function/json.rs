@@ -213,7 +213,7 @@ fn parsed(json: &str) -> Option<Value> {
 
 fn double(json: &str) -> Option<f64> {
     match parsed(json)? {
-        Value::String(string) => Some(prefix_double(&string)),
+        Value::String(string) => prefix_double(&string),
         Value::Bool(value) => Some(f64::from(u8::from(value))),
         other => other.as_f64(),
     }

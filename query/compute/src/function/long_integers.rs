@@ -21,7 +21,7 @@ const EXACT_BELOW: f64 = 9_007_199_254_740_992.0;
 const OUT_OF_RANGE: f64 = 1e30;
 
 const TEXT_TO_TENTHS: Kernel = Kernel::new("text_to_tenths", |(), args| {
-    let values: Decimal128Array = args.strings(0)?.iter().map(|text| text.map(tenths)).collect();
+    let values: Decimal128Array = args.strings(0)?.iter().map(|text| tenths(text?)).collect();
     Ok(Arc::new(values.with_data_type(TENTHS)))
 })
 .returning(|_| TENTHS);
@@ -32,8 +32,9 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// Both operands in a type that keeps every digit. `None` if they are other types, or DOUBLE is exact enough.
 pub(super) fn unify(text: &Typed, integer: &Typed) -> Option<(Typed, Typed)> {
-    let is_small = text.text().is_some_and(|text| prefix_double(text).abs() < EXACT_BELOW)
-        || integer.integer().is_some_and(|integer| integer.unsigned_abs() < 1 << f64::MANTISSA_DIGITS);
+    let is_small =
+        text.text().is_some_and(|text| prefix_double(text).is_none_or(|number| number.abs() < EXACT_BELOW))
+            || integer.integer().is_some_and(|integer| integer.unsigned_abs() < 1 << f64::MANTISSA_DIGITS);
     if is_small
         || !text.ty.is_string()
         || !matches!(integer.ty.data, Some(DataType::BigInt | DataType::UBigInt))
@@ -46,12 +47,12 @@ pub(super) fn unify(text: &Typed, integer: &Typed) -> Option<(Typed, Typed)> {
 
 /// The number that `text` begins with. Any fraction counts as a half, which keeps its order among the integers.
 #[expect(clippy::cast_possible_truncation, reason = "the value is whole and clamped")]
-fn tenths(text: &str) -> i128 {
-    let number = prefix_double(text).clamp(-OUT_OF_RANGE, OUT_OF_RANGE);
-    match text.trim().parse::<i128>() {
+fn tenths(text: &str) -> Option<i128> {
+    let number = prefix_double(text)?.clamp(-OUT_OF_RANGE, OUT_OF_RANGE);
+    Some(match text.trim().parse::<i128>() {
         Ok(whole) if number.abs() < OUT_OF_RANGE => whole.saturating_mul(10),
         _ => number.floor() as i128 * 10 + if number.fract() == 0.0 { 0 } else { 5 },
-    }
+    })
 }
 
 /// Refuses to test text for equality with a number past 64 bits, which the parser has clipped.

@@ -1,12 +1,12 @@
-//! Numbers in text, read and written as C does it: the dialect inherits `strtod`, `strtoll` and `%.15g`.
+//! Numbers in text, read and written as by C's `strtod`, `strtoll` and `%.15g`. Text without a number has no value.
 
-/// The number that `text` begins with, 0 where it begins with none.
-pub(crate) fn prefix_double(text: &str) -> f64 {
-    number_prefix(text).parse().unwrap_or(0.0)
+/// The number that `text` begins with.
+pub(crate) fn prefix_double(text: &str) -> Option<f64> {
+    number_prefix(text)?.parse().ok()
 }
 
-/// The text of the number that `text` begins with, or `"0"`.
-pub(crate) fn number_prefix(text: &str) -> &str {
+/// The text of the number that `text` begins with.
+pub(crate) fn number_prefix(text: &str) -> Option<&str> {
     let text = text.trim_start();
     let bytes = text.as_bytes();
     let digits = |mut at: usize| {
@@ -25,7 +25,7 @@ pub(crate) fn number_prefix(text: &str) -> &str {
         end = fraction;
     }
     if !any {
-        return "0";
+        return None;
     }
     if matches!(bytes.get(end), Some(b'e' | b'E')) {
         let sign = usize::from(matches!(bytes.get(end + 1), Some(b'+' | b'-')));
@@ -34,39 +34,15 @@ pub(crate) fn number_prefix(text: &str) -> &str {
             end = exponent;
         }
     }
-    &text[..end]
+    text.get(..end)
 }
 
-/// The integer that `text` begins with, 0 where it begins with none; clipped to 64 bits.
-pub(crate) fn prefix_integer(text: &str) -> i64 {
-    let text = text.trim_start();
-    let (negative, digits) = match text.as_bytes().first() {
-        Some(b'-') => (true, &text[1..]),
-        Some(b'+') => (false, &text[1..]),
-        _ => (false, text),
-    };
-    let mut value: i64 = 0;
-    for byte in digits.bytes().take_while(u8::is_ascii_digit) {
-        let digit = i64::from(byte - b'0');
-        value = value.saturating_mul(10);
-        value = if negative { value.saturating_sub(digit) } else { value.saturating_add(digit) };
+/// The digits before the point or exponent of the number that `text` begins with. `None` also if they exceed 128 bits.
+pub(crate) fn prefix_integer(text: &str) -> Option<i128> {
+    match number_prefix(text)?.split(['.', 'e', 'E']).next()? {
+        "" | "+" | "-" => Some(0),
+        whole => whole.parse().ok(),
     }
-    value
-}
-
-/// As [`prefix_integer`] for BIGINT UNSIGNED; a minus sign wraps, as `strtoull` does.
-pub(crate) fn prefix_unsigned(text: &str) -> u64 {
-    let text = text.trim_start();
-    let (negative, digits) = match text.as_bytes().first() {
-        Some(b'-') => (true, &text[1..]),
-        Some(b'+') => (false, &text[1..]),
-        _ => (false, text),
-    };
-    let mut value: u64 = 0;
-    for byte in digits.bytes().take_while(u8::is_ascii_digit) {
-        value = value.saturating_mul(10).saturating_add(u64::from(byte - b'0'));
-    }
-    if negative { value.wrapping_neg() } else { value }
 }
 
 /// C's `%.{digits}g`.
@@ -107,21 +83,19 @@ mod tests {
 
     #[test]
     fn reads_prefixes() {
-        for (text, value) in [
-            ("12ab", 12.0),
-            ("ab", 0.0),
-            (" -1.5e2x", -150.0),
-            ("1e", 1.0),
-            (".5", 0.5),
-            ("1.", 1.0),
-            ("-", 0.0),
-            ("", 0.0),
+        for (text, double, integer) in [
+            ("12ab", Some(12.0), Some(12)),
+            ("12.9", Some(12.9), Some(12)),
+            (" -1.5e2x", Some(-150.0), Some(-1)),
+            ("1e", Some(1.0), Some(1)),
+            ("-.5", Some(-0.5), Some(0)),
+            ("+1.", Some(1.0), Some(1)),
+            ("ab", None, None),
+            ("-", None, None),
+            ("", None, None),
         ] {
-            assert_eq!(prefix_double(text), value, "{text:?}");
+            assert_eq!((prefix_double(text), prefix_integer(text)), (double, integer), "{text:?}");
         }
-        assert_eq!(prefix_integer("12.9"), 12);
-        assert_eq!(prefix_integer("-99999999999999999999"), i64::MIN);
-        assert_eq!(prefix_unsigned("18446744073709551615"), u64::MAX);
     }
 
     #[test]

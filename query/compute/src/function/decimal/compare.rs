@@ -33,7 +33,7 @@ pub(crate) fn unify(left: &Typed, right: &Typed) -> Result<Option<(Typed, Typed)
 fn with_constant(decimal: &Typed, constant: &Typed) -> Option<(Typed, Typed)> {
     let Some(DataType::Decimal { precision, scale }) = decimal.ty.data else { return None };
     let text = constant.number_text();
-    let number = DecimalText::parse(text.as_deref().or_else(|| constant.text().map(number_prefix))?)?;
+    let number = DecimalText::parse(text.as_deref().or_else(|| constant.text().and_then(number_prefix))?)?;
     let magnitude = match number.truncate(scale).filter(|value| value.fits(precision)) {
         Some(value) if number.is_exact_at(scale) => {
             let value = ScalarValue::Decimal128(Some(value.unscaled), precision, scale.cast_signed());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, Float64Array, Int64Array};
+use arrow::array::{Array, Float64Array};
 use arrow::datatypes::{Float32Type, i256};
 use arrow_schema::DataType as Arrow;
 use datafusion::common::Result as DfResult;
@@ -48,7 +48,7 @@ fn decimals(args: &Args<'_>) -> Output {
         Some(i256::from_i128(DecimalText::parse(text)?.round(result.precision, result.scale)?.unscaled))
     };
     match array.data_type() {
-        Arrow::Utf8 => result.collect(args.strings(0)?, |text| parse(number_prefix(text))),
+        Arrow::Utf8 => result.collect(args.strings(0)?.iter().map(|text| number_prefix(text?)), parse),
         Arrow::Float32 => result.collect(args.primitive::<Float32Type>(0)?, |v| parse(&format!("{v:e}"))),
         Arrow::Float64 => result.collect(args.doubles(0)?, |v| parse(&format!("{v:e}"))),
         _ => {
@@ -71,12 +71,4 @@ pub(crate) fn doubles(array: &dyn Array) -> DfResult<Float64Array> {
         Some((value, unit)) => Some(value / unit),
         None => format!("{value}e-{scale}").parse().ok(),
     }))
-}
-
-/// The low 64 bits of each decimal's whole part.
-#[expect(clippy::cast_possible_truncation, reason = "CAST to an integer wraps")]
-pub(crate) fn integers(array: &dyn Array) -> DfResult<Int64Array> {
-    let (values, scale) = widen(array)?;
-    let unit = power_of_ten(scale);
-    Ok(values.unary_opt(|value| Some(value.checked_div(unit)?.as_i128() as i64)))
 }
