@@ -31,7 +31,7 @@ pub use names::{
 pub use rejected::RejectedValue;
 pub use schema::{Admitted, NeededSchema, SchemaCache, SchemaRules, Style};
 pub use time::TimeRules;
-pub use value::{Datum, Scalar};
+pub use value::{Datum, MISSING_WORDS, Scalar};
 
 #[cfg(test)]
 mod tests;

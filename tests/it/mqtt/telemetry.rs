@@ -215,9 +215,9 @@ fn values_take_the_types_of_an_existing_table() {
             "{T0}000,-2,18446744073709551615,true,123456789012345678.25,1234,1500,89014103211118510720,007,7"
         )]
     );
-    assert_eq!(client.publish("v2/t", r#"{"f":"null","i":128,"m":10000000000000000000,"u":-1}"#), Some(0));
+    assert_eq!(client.publish("v2/t", r#"{"f":"high","i":128,"m":10000000000000000000,"u":-1}"#), Some(0));
     // CSV puts an apostrophe before text that a spreadsheet would take for a formula.
-    assert_eq!(rejected(&server), ["v2/t,f,null", "v2/t,m,10000000000000000000", "v2/t,u,'-1"]);
+    assert_eq!(rejected(&server), ["v2/t,f,high", "v2/t,m,10000000000000000000", "v2/t,u,'-1"]);
     assert_eq!(rows(&server, "SELECT MAX(i) FROM d.a"), ["128"]);
 
     server.sql("DROP STABLE d.s");

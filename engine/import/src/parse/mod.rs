@@ -12,14 +12,13 @@ pub(super) mod number;
 pub(super) mod time_format;
 pub(super) mod unit;
 
+use ingest::MISSING_WORDS;
+
 pub(super) const NS_PER_SECOND: i128 = 1_000_000_000;
 pub(super) const SECONDS_PER_DAY: i64 = 86_400;
 
-const NULL_WORDS: &[&str] = &[
-    "na", "n/a", "n.a.", "#n/a", "<na>", "nan", "-nan", "nat", "null", "(null)", "none", "nil", "missing",
-    "-", "--", "---", "\u{2013}", "\u{2014}", "?", "\\n", "unknown",
-];
-const LONG_NULL_WORDS: &[&str] = &["undefined", "unavailable"];
+/// With [`MISSING_WORDS`]. An import sees the whole column, so it can also take words that may be ordinary values.
+const NULL_WORDS: &[&str] = &["na", "nan", "nat", "none", "nil", "missing", "unknown", "unavailable"];
 
 /// Whether `text` is one of `words`, ignoring ASCII case.
 pub(super) fn is_one_of(text: &str, words: &[&str]) -> bool {
@@ -30,8 +29,7 @@ pub(super) fn is_one_of(text: &str, words: &[&str]) -> bool {
 pub(super) fn is_null_word(text: &str) -> bool {
     const SPREADSHEET_ERRORS: &[&str] =
         &["#nv", "#n/d", "#n/b", "#div/0!", "#value!", "#wert!", "#valeur!", "#num!", "#zahl!", "#ref!"];
-    (text.len() <= "missing".len() && is_one_of(text, NULL_WORDS))
-        || is_one_of(text, LONG_NULL_WORDS)
+    (text.len() <= "unavailable".len() && (is_one_of(text, NULL_WORDS) || is_one_of(text, MISSING_WORDS)))
         || (text.starts_with('#') && is_one_of(text, SPREADSHEET_ERRORS))
 }
 
@@ -65,7 +63,7 @@ pub(super) fn is_surely_text(cell: &[u8]) -> bool {
             "jul", "aug", "sep", "oct", "nov", "dec",
         ];
         let (mut reserved, mut lists) =
-            ([false; PREFIX_SLOTS], [NULL_WORDS, LONG_NULL_WORDS, OTHERS].as_slice());
+            ([false; PREFIX_SLOTS], [NULL_WORDS, MISSING_WORDS, OTHERS].as_slice());
         while let [list, other_lists @ ..] = lists {
             let mut words = *list;
             while let [word, rest @ ..] = words {

@@ -139,10 +139,11 @@ impl<'a> Reader<'a> {
     }
 
     fn leaf(&mut self, token: &[u8]) -> Json {
+        // The other markers, such as `NULL` and `-`, are syntax or its remains.
+        let marker =
+            || missing_marker(token).filter(|word| word.as_str().is_some_and(model::is_missing_marker));
         let lenient = || self.is_lenient.then(|| lenient_tokens::value(token)).flatten();
-        if let Some(value) =
-            serde_json::from_slice(token).ok().or_else(|| missing_marker(token)).or_else(lenient)
-        {
+        if let Some(value) = serde_json::from_slice(token).ok().or_else(marker).or_else(lenient) {
             return value;
         }
         let expected = if str::from_utf8(token).is_ok() { "valid JSON" } else { "UTF-8" };

@@ -46,6 +46,10 @@ fn the_first_value_chooses_a_type_that_keeps_it() {
         ("~false", Some(Bool), "false"),
         ("~NaN\n", None, "skipped"),
         ("\"Unavailable\"", None, "skipped"),
+        ("\"n/a\"", None, "skipped"),
+        ("~ N/A\n", None, "skipped"),
+        ("\"--\"", None, "skipped"),
+        ("\"none\"", text, "\"none\""),
         ("\"\"", None, "skipped"),
     ] {
         let mut table = Table::new(Style::Messages);
@@ -59,6 +63,7 @@ fn a_stored_column_converts_widens_or_rejects() {
     let decimal = DataType::decimal(4, 2).unwrap();
     for (before, sent, after, stored) in [
         (Double, "\"unknown\"", Double, "NULL"),
+        (Double, "\"n/a\"", Double, "NULL"),
         (Bool, "~nan", Bool, "NULL"),
         (Timestamp, "\"\"", Timestamp, "NULL"),
         (NChar(16), "\"unknown\"", NChar(16), "\"unknown\""),

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use serde_json::Value as Json;
 
+use super::marker::is_missing_marker;
+
 /// A loosely typed value that is not null.
 #[derive(Clone, Debug)]
 pub enum Datum<'a> {
@@ -55,12 +57,12 @@ impl<'a> Datum<'a> {
         }
     }
 
-    /// Whether it is `nan`, `unavailable`, `unknown` or empty, in any case.
+    /// Whether it is text that stands in for a reading, such as `n/a`.
     #[must_use]
     pub fn is_missing_marker(&self) -> bool {
         match self {
-            Self::Text(text) => model::is_missing_marker(text),
-            Self::Untyped(text) | Self::Label(text) => model::is_missing_marker(text.trim()),
+            Self::Text(text) => is_missing_marker(text),
+            Self::Untyped(text) | Self::Label(text) => is_missing_marker(text.trim()),
             Self::Bool(_) | Self::Number(_) | Self::Bytes(_) => false,
         }
     }

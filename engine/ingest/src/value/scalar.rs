@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use model::{DOUBLE_INTEGER_MAX, DataType, Value};
 
+use super::marker::is_missing_marker;
+
 /// A typed value. The length of a variable-length type is that of the value.
 #[derive(Clone, Debug)]
 pub struct Scalar<'a> {
@@ -133,7 +135,7 @@ impl<'a> Scalar<'a> {
 
     /// Whether it is text that stands in for a reading.
     pub(crate) fn is_missing_marker(&self) -> bool {
-        matches!(&self.data, Data::Text(text) if model::is_missing_marker(text))
+        matches!(&self.data, Data::Text(text) if is_missing_marker(text))
     }
 
     /// Whether it is an integer beyond 2^53.
