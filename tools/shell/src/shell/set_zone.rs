@@ -37,7 +37,7 @@ mod tests {
     fn only_bare_offsets_other_than_zero_are_refused() {
         for dialect in [SqlDialect::Tdengine, SqlDialect::Standard] {
             for sql in
-                ["SET TIMEZONE '+08:00'", "set time zone = '-0530'", "/* UTC */ SET TIMEZONE '+10' -- UTC"]
+                ["SET TIMEZONE '+08:00'", "set time zone = '-05:30'", "/* UTC */ SET TIMEZONE '+10' -- UTC"]
             {
                 assert_eq!(check(sql, dialect).unwrap_err().code(), Code::InvalidZone, "{sql}");
             }
