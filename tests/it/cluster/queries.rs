@@ -117,7 +117,7 @@ async fn every_node_answers_from_files_caches_and_memtables() {
     for id in cluster.up() {
         let connection = cluster.connect_to(id).await;
         // Ten steps of 1 in each table. The first begins in a file, before the lower bound.
-        let increase = "SELECT INCREASE(v) FROM d.m WHERE ts >= 1700001999000";
+        let increase = "SELECT INCREASE(v) FROM d.m WHERE ts >= 1700001999500";
         let (_, rows) = answer(&connection, increase).await.unwrap();
         assert_eq!(rows, [[client::Value::Int(10 * TABLES)]], "dnode {id}");
         for sql in [
