@@ -169,10 +169,14 @@ async fn a_meter_whose_readings_expired_without_a_stream_reports_its_lost_step_w
         m.f.sql("TRIM DATABASE raw").await;
         m.create("", "INCREASE(v)", window).await;
         assert_eq!([m.run().await, m.status("final_changes").await], ["1:1", "0"], "{window}");
+        // In one run: a stream that stops between its checkpoint and its horizons reports the step again.
+        let mut supervisor = streams::StreamSupervisor::start(&m.f.engine);
         for (hour, results) in [(6, "1:1 1:"), (7, "1:1 1:1")] {
             m.write("a", &[(-2, hour.into(), 150 + hour)]).await;
-            assert_eq!([m.run().await, m.status("final_changes").await], [results, "1"], "{window}");
+            m.f.await_rows("SELECT `lag` FROM information_schema.ins_streams", &["0"]).await;
+            assert_eq!([m.results().await, m.status("final_changes").await], [results, "1"], "{window}");
         }
+        supervisor.stop().await;
     }
 }
 

@@ -87,6 +87,10 @@ impl Meters {
     /// Runs the stream until it has caught up, and returns the tag and the value of each result.
     async fn run(&self) -> String {
         self.catch_up().await;
+        self.results().await
+    }
+
+    async fn results(&self) -> String {
         let sql = "SELECT k, CAST(total AS BIGINT) FROM r ORDER BY w, k, total";
         let rows = self.f.rows(&self.f.root, sql, [0, 1]).await.unwrap();
         Vec::from_iter(rows.iter().map(|row| row.join(":"))).join(" ")
