@@ -83,7 +83,9 @@ async fn delete_from_a_child_tests_its_tags() {
         f.sql("SELECT COUNT(*) FROM m PARTITION BY tbname ORDER BY tbname").await,
         ["0", "2", "2", "2"]
     );
-    assert_eq!(code(&f, "DELETE FROM c3 WHERE g = 'x'").await, Code::DeleteWhere);
+    // Its tag is 0, which text without a number does not equal.
+    f.sql("DELETE FROM c3 WHERE g = 'x'").await;
+    assert_eq!(f.sql("SELECT COUNT(*) FROM c3").await, ["2"]);
 }
 
 #[tokio::test]
