@@ -84,7 +84,7 @@ async fn a_state_closes_with_the_next_state_also_in_a_table_that_lags() {
 #[tokio::test]
 async fn state_event_and_count_windows_wait_for_the_watermark_of_their_own_table() {
     for (window, last_open) in [
-        ("STATE_WINDOW(v < 2)", 1019),
+        ("STATE_WINDOW((v < 2))", 1019),
         ("EVENT_WINDOW START WITH v = 1 END WITH v = 0", 1009),
         ("COUNT_WINDOW(2)", 1009),
     ] {
