@@ -17,10 +17,7 @@ fn options_have_defaults_and_any_order() {
     assert_eq!(options(create("INTO o")), (Trigger::WindowClose, 0, false, true, false));
     let all = "FILL_HISTORY 1 ASYNC IGNORE UPDATE 0 DELETE_MARK 1d WATERMARK 2a IGNORE EXPIRED 1 \
         TRIGGER MAX_DELAY 5s INTO o";
-    assert_eq!(
-        options(create(all)),
-        (Trigger::MaxDelay { ns: 5_000_000_000 }, 2_000_000, true, false, true)
-    );
+    assert_eq!(options(create(all)), (Trigger::MaxDelay { ns: 5_000_000_000 }, 2_000_000, true, false, true));
     let projection = parse_create_stream("CREATE STREAM s TRIGGER WINDOW_CLOSE INTO o AS SELECT * FROM t");
     assert_eq!(projection.unwrap().trigger, Trigger::AtOnce);
 }
