@@ -31,7 +31,7 @@ pub(super) struct Fixture {
     pub(super) seed: u64,
     pub(super) probes: Vec<Arc<Probe>>,
     database: Arc<DatabaseInfo>,
-    stable: Arc<StableInfo>,
+    pub(super) stable: Arc<StableInfo>,
     normal: Arc<model::TableSchema>,
     _dir: tempfile::TempDir,
 }

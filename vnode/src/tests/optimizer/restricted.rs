@@ -31,7 +31,7 @@ fn restricted(fixture: &Fixture, sql: &str, is_probed: bool) -> QueryRequest {
     request
 }
 
-fn statements(rng: &mut ChaCha8Rng) -> Vec<String> {
+fn statements(has_key: bool, rng: &mut ChaCha8Rng) -> Vec<String> {
     let mut statements = Vec::from_iter(
         [
             "SELECT COUNT(*), SUM(v) FROM s",
@@ -42,8 +42,9 @@ fn statements(rng: &mut ChaCha8Rng) -> Vec<String> {
         ]
         .map(str::to_owned),
     );
-    // This looks for earlier readings with another filter.
-    statements.push(format!("SELECT tbname, INCREASE(v) FROM s WHERE ts >= {} GROUP BY tbname", time(150)));
+    // This looks for earlier readings with another filter. A composite key would give two readings one time.
+    let counter = format!("SELECT tbname, INCREASE(v) FROM s WHERE ts >= {} GROUP BY tbname", time(150));
+    statements.extend((!has_key).then_some(counter));
     statements.extend((0..30).map(|_| queries::bind(&queries::template(rng).replace("$child", "c3"), rng)));
     statements
 }
@@ -58,7 +59,7 @@ async fn hidden_tables_change_no_answer() {
             fixture.change(&mut rng).await;
         }
         let mut answers = Vec::new();
-        for sql in statements(&mut rng) {
+        for sql in statements(fixture.stable.schema.key().is_some(), &mut rng) {
             for is_probed in [true, false] {
                 let found = rows(engine.answer(restricted(&fixture, &sql, is_probed)).await, &sql).await;
                 answers.push((found.expect(&sql), sql.clone()));
