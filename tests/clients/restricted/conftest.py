@@ -40,16 +40,16 @@ def plant(http, sql):
         *TABLES,
         *GRANTS,
         f"CREATE DASHBOARD shared AS {quoted(json.dumps(DASHBOARD))}",
-        f"CREATE RULE CHAIN zqx_chain FROM JSON {quoted(CHAIN)}",
-        "CREATE MQTT DEVICE 'zqx_device' INTO plant.zqx_devices",
-        "CREATE INTEGRATION zqx_sink TYPE HTTP FROM TOPIC zqx_topic DISABLED "
+        f"CREATE RULE CHAIN zqxjvk_chain FROM JSON {quoted(CHAIN)}",
+        "CREATE MQTT DEVICE 'zqxjvk_device' INTO plant.zqxjvk_devices",
+        "CREATE INTEGRATION zqxjvk_sink TYPE HTTP FROM TOPIC zqxjvk_topic DISABLED "
         f"WITH ('restEndpointUrl' = 'http://{http}/ping')",
-        f"CREATE SOURCE zqx_source TYPE MQTT DISABLED WITH ('host' = '{host}', 'port' = {port}, 'filters' = 'a/+') "
-        "INTO plant.zqx_sourced TABLE 's_${topic[1]}' TAGS (name = '${topic[1]}') COLUMNS (*)",
+        f"CREATE SOURCE zqxjvk_source TYPE MQTT DISABLED WITH ('host' = '{host}', 'port' = {port}, 'filters' = 'a/+') "
+        "INTO plant.zqxjvk_sourced TABLE 's_${topic[1]}' TAGS (name = '${topic[1]}') COLUMNS (*)",
         ROWS,
     ]:
         sql(statement)
-    line = 'zqx_stable,zqx_tag=zqx zqx_column="zqx_rejected"'
+    line = 'zqxjvk_stable,zqxjvk_tag=zqxjvk zqxjvk_column="zqxjvk_rejected"'
     requests.post(f"http://{http}/write?db=plant", line, auth=ROOT)
     eventually(lambda: len(sql("SHOW ALARMS")) == 4 and sql("SHOW REJECTED VALUES"))
     # The server creates the main queue's topic in the background.

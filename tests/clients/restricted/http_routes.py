@@ -33,7 +33,7 @@ DASHBOARD = "id={dashboard}&revision={revision}"
 ALERT = "name=own&kind=threshold&database=plant&table=meters&condition=_value > 1&severity=MAJOR"
 MAPPING = "name=own&filter=own/%2B&database=plant&stable=meters&table=annex&format=JSON&columns=*"
 NODE = "index=0&type=log&title=own&change=rename&configuration={empty_json}"
-SINK = "name=own&type=HTTP&topics=zqx_topic&clientConfiguration.restEndpointUrl=http://{http}/ping"
+SINK = "name=own&type=HTTP&topics=zqxjvk_topic&clientConfiguration.restEndpointUrl=http://{http}/ping"
 
 # She gets her part, and root gets more.
 FILTERED: list[str | Request] = [
@@ -166,16 +166,16 @@ REFUSED: list[str | Request] = [
     "POST /api/ruleChain/{id}/root",
     Request("POST /api/ruleChains/import", "{chains_json}"),
     *(f"POST /console/alarms/{action} id={{alarm}}" for action in ["acknowledge", "acknowledge-page", "clear"]),
-    "POST /console/alert/drop name=zqx_alert",
-    "GET /console/alert/edit name=zqx_alert",
-    "GET /console/alert/hold name=zqx_alert",
-    "POST /console/alert/hold name=zqx_alert&pause=true",
-    "POST /console/alert/resume name=zqx_alert",
+    "POST /console/alert/drop name=zqxjvk_alert",
+    "GET /console/alert/edit name=zqxjvk_alert",
+    "GET /console/alert/hold name=zqxjvk_alert",
+    "POST /console/alert/hold name=zqxjvk_alert&pause=true",
+    "POST /console/alert/resume name=zqxjvk_alert",
     f"POST /console/alert/save {ALERT}",
-    "GET /console/chain name=zqx_chain",
-    "GET /console/chain/export name=zqx_chain",
+    "GET /console/chain name=zqxjvk_chain",
+    "GET /console/chain/export name=zqxjvk_chain",
     *(
-        f"POST /console/chain/{action} name=zqx_chain&id={{rulechain_id}}&revision=1&queue=Main&{NODE}"
+        f"POST /console/chain/{action} name=zqxjvk_chain&id={{rulechain_id}}&revision=1&queue=Main&{NODE}"
         for action in ["add", "change", "delete", "node", "root"]
     ),
     *(
@@ -188,47 +188,47 @@ REFUSED: list[str | Request] = [
     f"POST /console/dashboards/delete {DASHBOARD}",
     f"POST /console/dashboards/panel {DASHBOARD}&{PANEL}",
     f"POST /console/dashboards/settings {DASHBOARD}&name=own",
-    "GET /console/device database=plant&table=zqx_child",
+    "GET /console/device database=plant&table=zqxjvk_child",
     "GET /console/device/new",
     "POST /console/device/new name=own&database=plant&stable=meters",
-    "POST /console/device/drop name=zqx_device",
-    "POST /console/device/token name=zqx_device",
-    "GET /console/group name=g&topic=zqx_topic",
-    "POST /console/group/drop name=g&topic=zqx_topic",
-    "POST /console/group/reset name=g&topic=zqx_topic&to=earliest",
-    *(f"GET /console/integration{page} name=zqx_sink" for page in ["", "/edit"]),
-    *(f"GET /console/source{page} name=zqx_source" for page in ["", "/edit"]),
+    "POST /console/device/drop name=zqxjvk_device",
+    "POST /console/device/token name=zqxjvk_device",
+    "GET /console/group name=g&topic=zqxjvk_topic",
+    "POST /console/group/drop name=g&topic=zqxjvk_topic",
+    "POST /console/group/reset name=g&topic=zqxjvk_topic&to=earliest",
+    *(f"GET /console/integration{page} name=zqxjvk_sink" for page in ["", "/edit"]),
+    *(f"GET /console/source{page} name=zqxjvk_source" for page in ["", "/edit"]),
     *(
-        f"POST /console/integration/{action} name=zqx_sink&vgroup=2&version=1"
+        f"POST /console/integration/{action} name=zqxjvk_sink&vgroup=2&version=1"
         for action in ["check", "delete", "disable", "enable", "restart", "retry", "skip"]
     ),
     f"POST /console/integration/check-form {SINK}",
     f"POST /console/integration/save {SINK}",
-    "GET /console/mapping name=zqx_mapping",
+    "GET /console/mapping name=zqxjvk_mapping",
     "GET /console/mapping/create",
     "GET /console/mapping/new",
-    "POST /console/mapping/drop name=zqx_mapping",
+    "POST /console/mapping/drop name=zqxjvk_mapping",
     *(
         f"POST /console/mapping/{action} {MAPPING}&topic=own/1&payload={{empty_json}}"
         for action in ["create", "preview", "propose"]
     ),
-    "GET /console/query/names list=columns&database=plant&table=zqx_stable",
-    "GET /console/query/schema list=columns&database=plant&table=zqx_child",
-    "GET /console/query/schema list=catalog&database=zqx_db",
+    "GET /console/query/names list=columns&database=plant&table=zqxjvk_stable",
+    "GET /console/query/schema list=columns&database=plant&table=zqxjvk_child",
+    "GET /console/query/schema list=catalog&database=zqxjvk_db",
     Request("POST /console/query/upload/run file={file}&database=plant&table=tariff&write=true", shown=DENIED),
-    Request("GET /console/queue name=zqx_queue", shown="ask root"),
+    Request("GET /console/queue name=zqxjvk_queue", shown="ask root"),
     Request("GET /console/queues", shown="ask root"),
     *(
-        f"POST /console/queue/{action} name=zqx_queue&queue=zqx_queue&topic=zqx_topic&partition=2&version=1"
+        f"POST /console/queue/{action} name=zqxjvk_queue&queue=zqxjvk_queue&topic=zqxjvk_topic&partition=2&version=1"
         for action in ["bind", "retry", "skip", "unbind"]
     ),
     "POST /console/rules/import text={chain_json}&name=own",
     "POST /console/rules/new name=own",
     "POST /console/session/drop client_id=c&owner=root&owner_type=USER",
-    *(f"POST /console/streams/{action} name=zqx_stream" for action in ["drop", "pause", "resume"]),
-    "GET /console/topic name=zqx_topic",
-    "GET /console/topic/tail name=zqx_topic",
-    "POST /console/topic/drop name=zqx_topic",
+    *(f"POST /console/streams/{action} name=zqxjvk_stream" for action in ["drop", "pause", "resume"]),
+    "GET /console/topic name=zqxjvk_topic",
+    "GET /console/topic/tail name=zqxjvk_topic",
+    "POST /console/topic/drop name=zqxjvk_topic",
     "POST /console/topics/new name=own&database=plant&source=stable&stable=meters",
 ]
 

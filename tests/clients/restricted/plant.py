@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-MARKER = "zqx"
+MARKER = "zqxjvk"
 ANN = ("ann", "Secret-123")
 ROOT = ("root", "taosdata")
 # Her child table. Its tag `site` has the same text.
@@ -14,28 +14,28 @@ CHAIN = (Path(__file__).parents[3] / "examples/chains/high_temperature.json").re
 
 TABLES = [
     "CREATE DATABASE plant VGROUPS 2",
-    "CREATE DATABASE zqx_db VGROUPS 1",
+    "CREATE DATABASE zqxjvk_db VGROUPS 1",
     "CREATE STABLE plant.meters (_ts TIMESTAMP, _value DOUBLE, note VARCHAR(20)) "
     "TAGS (ss_customer NCHAR(20), site NCHAR(20))",
-    "CREATE STABLE plant.zqx_stable (_ts TIMESTAMP, _value DOUBLE, zqx_column INT) TAGS (zqx_tag NCHAR(20))",
+    "CREATE STABLE plant.zqxjvk_stable (_ts TIMESTAMP, _value DOUBLE, zqxjvk_column INT) TAGS (zqxjvk_tag NCHAR(20))",
     "CREATE TABLE plant.tariff (ts TIMESTAMP, price INT)",
-    "CREATE TABLE plant.zqx_normal (ts TIMESTAMP, zqx_column INT)",
-    "CREATE TABLE zqx_db.meters (ts TIMESTAMP, zqx_column INT)",
+    "CREATE TABLE plant.zqxjvk_normal (ts TIMESTAMP, zqxjvk_column INT)",
+    "CREATE TABLE zqxjvk_db.meters (ts TIMESTAMP, zqxjvk_column INT)",
     "CREATE VIEW plant.sites AS SELECT _ts, _value, site FROM plant.meters",
-    "CREATE VIEW plant.zqx_view AS SELECT site FROM plant.meters",
-    "CREATE TOPIC zqx_topic AS STABLE plant.meters",
-    "CREATE STREAM zqx_stream TRIGGER AT_ONCE INTO plant.zqx_hours AS "
+    "CREATE VIEW plant.zqxjvk_view AS SELECT site FROM plant.meters",
+    "CREATE TOPIC zqxjvk_topic AS STABLE plant.meters",
+    "CREATE STREAM zqxjvk_stream TRIGGER AT_ONCE INTO plant.zqxjvk_hours AS "
     "SELECT _wstart, MAX(_value) AS v FROM plant.meters PARTITION BY site INTERVAL(1h)",
     "CREATE ALERT high ON plant.meters WHEN _value > 0",
-    "CREATE ALERT zqx_alert EVERY 1s AS SELECT tbname, MAX(_value) AS zqx FROM plant.meters GROUP BY tbname",
-    "CREATE MQTT MAPPING zqx_mapping FOR 'zqx/+' INTO plant.zqx_mapped TABLE 'm_${topic[1]}' "
+    "CREATE ALERT zqxjvk_alert EVERY 1s AS SELECT tbname, MAX(_value) AS zqxjvk FROM plant.meters GROUP BY tbname",
+    "CREATE MQTT MAPPING zqxjvk_mapping FOR 'zqxjvk/+' INTO plant.zqxjvk_mapped TABLE 'm_${topic[1]}' "
     "TAGS (room = '${topic[1]}') COLUMNS (*)",
-    "CREATE QUEUE zqx_queue",
+    "CREATE QUEUE zqxjvk_queue",
 ]
 ROWS = (
     "INSERT INTO plant.annex USING plant.meters TAGS ('ann', 'annex') VALUES (NOW, 1, 'annex') "
-    "plant.zqx_child USING plant.meters TAGS ('zqx', 'zqx_site') VALUES (NOW, 2, 'zqx_note') "
-    "plant.zqx_other USING plant.zqx_stable TAGS ('zqx') VALUES (NOW, 3, 3) "
+    "plant.zqxjvk_child USING plant.meters TAGS ('zqxjvk', 'zqxjvk_site') VALUES (NOW, 2, 'zqxjvk_note') "
+    "plant.zqxjvk_other USING plant.zqxjvk_stable TAGS ('zqxjvk') VALUES (NOW, 3, 3) "
     "plant.tariff VALUES (NOW, 30)"
 )
 GRANTS = [

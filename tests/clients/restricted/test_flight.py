@@ -86,8 +86,8 @@ def test_a_hidden_table_has_no_key_and_no_schema(ann, grpc):
     def key(client, table):
         return metadata("GetPrimaryKeys", field(2, "plant"), field(3, table))(client)["column_name"]
 
-    assert [key(ann, "annex"), key(ann, "tariff"), key(Client(grpc), "zqx_child")] == [["_ts"], ["ts"], ["_ts"]]
-    for table in ["zqx_child", "zqx_normal"]:
+    assert [key(ann, "annex"), key(ann, "tariff"), key(Client(grpc), "zqxjvk_child")] == [["_ts"], ["ts"], ["_ts"]]
+    for table in ["zqxjvk_child", "zqxjvk_normal"]:
         assert key(ann, table) == []
         assert metadata("GetTables", field(3, table))(ann)["table_name"] == []
         with pytest.raises(pa.ArrowException, match="does not exist"):

@@ -77,7 +77,7 @@ def names(http, sql):
 
     names = FILES | {"http": http, "db": "plant", "name": "icon.svg", "type": "ERROR"}
     for kind in ["integration", "source", "queue", "ruleChain"]:
-        [found] = [found for found in get(f"{kind}s").json()["data"] if found["name"].startswith("zqx")]
+        [found] = [found for found in get(f"{kind}s").json()["data"] if found["name"].startswith("zqxjvk")]
         id = found["id"]["id"] if isinstance(found["id"], dict) else found["id"]
         names[f"{kind.lower()}_id"] = id
         names[f"{kind}_json"] = get(f"{kind}/{id}").text

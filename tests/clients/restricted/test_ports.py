@@ -56,7 +56,7 @@ def test_no_relation_of_the_catalog_has_anything_hidden(port):
 
 
 def test_the_catalog_finds_only_her_children_and_has_no_sizes(port):
-    found = "SELECT to_regclass('annex') IS NOT NULL, to_regclass('zqx_child') IS NOT NULL"
+    found = "SELECT to_regclass('annex') IS NOT NULL, to_regclass('zqxjvk_child') IS NOT NULL"
     assert [rows(port, login, found) for login in [ANN, ROOT]] == [[(True, False)], [(True, True)]]
     sizes = "SELECT pg_database_size('plant'), pg_total_relation_size('meters'), pg_total_relation_size('tariff')"
     assert rows(port, ANN, sizes) == [(None, None, None)] and None not in rows(port, ROOT, sizes)[0]
@@ -67,24 +67,24 @@ def test_the_catalog_finds_only_her_children_and_has_no_sizes(port):
 def test_copy_gives_her_the_columns_that_root_gets(port):
     command = r"\copy meters TO STDOUT CSV HEADER"
     [hers, all] = [port.psql("plant", "-c", command, user=user, password=word) for user, word in [ANN, ROOT]]
-    assert hers.splitlines() == [line for line in all.splitlines() if "zqx" not in line]
+    assert hers.splitlines() == [line for line in all.splitlines() if "zqxjvk" not in line]
 
 
 def test_she_connects_only_to_her_databases(port):
-    with pytest.raises(psycopg.OperationalError, match='database "zqx_db" does not exist'):
-        port.connect("zqx_db", user=ANN[0], password=ANN[1])
+    with pytest.raises(psycopg.OperationalError, match='database "zqxjvk_db" does not exist'):
+        port.connect("zqxjvk_db", user=ANN[0], password=ANN[1])
 
 
 def test_mqtt_needs_its_own_grants():
     with mqtt_client.Client(mqtt.MQTTv5, "mqtt", ANN) as client:
-        codes = [client.subscribe(topic, 1) for topic in ["#", "zqx/+", "zqx_topic", "$share/g/zqx_topic"]]
-        assert [*codes, client.publish("zqx/annex", '{"v": 1}')] == [NOT_AUTHORIZED] * 5
+        codes = [client.subscribe(topic, 1) for topic in ["#", "zqxjvk/+", "zqxjvk_topic", "$share/g/zqxjvk_topic"]]
+        assert [*codes, client.publish("zqxjvk/annex", '{"v": 1}')] == [NOT_AUTHORIZED] * 5
 
 
 def test_a_device_is_not_public(http, sql):
     """Its name is the customer of a hidden table."""
-    [[*_, token]] = sql("CREATE MQTT DEVICE 'zqx' INTO plant.zqx_devices")
-    for login in [{"auth": ("zqx", token)}, {"headers": {"Authorization": f"Bearer {token}"}}]:
+    [[*_, token]] = sql("CREATE MQTT DEVICE 'zqxjvk' INTO plant.zqxjvk_devices")
+    for login in [{"auth": ("zqxjvk", token)}, {"headers": {"Authorization": f"Bearer {token}"}}]:
         assert requests.post(f"http://{http}/rest/sql", SELECT, **login).json()["code"] == 0x0357
 
 
@@ -111,9 +111,9 @@ def test_she_saves_a_dashboard_only_with_read_or_write_somewhere(http, sql):
     sql(f"CREATE USER bob PASS '{ANN[1]}'")
     assert save("bob") == 0x0303
     for privilege in ["READ", "WRITE"]:
-        sql(f"GRANT {privilege} ON zqx_db.* TO bob")
+        sql(f"GRANT {privilege} ON zqxjvk_db.* TO bob")
         assert save("bob") == 0
-        sql(f"REVOKE {privilege} ON zqx_db.* FROM bob")
+        sql(f"REVOKE {privilege} ON zqxjvk_db.* FROM bob")
         assert save("bob") == 0x0303
     # Without any grant, he is not restricted.
     sql("REVOKE READ ON plant.* WITH ss_customer = CURRENT_USER FROM PUBLIC")
@@ -128,13 +128,13 @@ def test_influxql_counts_only_her_series_and_lists_only_her_policies(http, sql):
     def answer(login, statement):
         return requests.get(f"http://{http}/query", {"db": "plant", "q": statement}, auth=login).json()["results"]
 
-    lines = {"zqx_policy": "kept,ss_customer=zqx v=1", "own_policy": "kept,ss_customer=ann v=1"}
+    lines = {"zqxjvk_policy": "kept,ss_customer=zqxjvk v=1", "own_policy": "kept,ss_customer=ann v=1"}
     for policy, line in lines.items():
         assert requests.post(f"http://{http}/write?db=plant&rp={policy}", line, auth=ROOT).ok
     try:
         assert_filtered(lambda login: answer(login, "SHOW RETENTION POLICIES"), "own_policy")
-        [hidden, missing] = [answer(ANN, f"SELECT * FROM {name}.kept") for name in ["zqx_policy", "zqx_police"]]
-        assert str(hidden).replace("zqx_policy", "zqx_police") == str(missing)
+        [hidden, missing] = [answer(ANN, f"SELECT * FROM {name}.kept") for name in ["zqxjvk_policy", "zqxjvk_police"]]
+        assert str(hidden).replace("zqxjvk_policy", "zqxjvk_police") == str(missing)
     finally:
         sql("DROP STABLE plant.kept")
     for login, count in [(ANN, 1), (ROOT, 2)]:

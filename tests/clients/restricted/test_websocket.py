@@ -126,7 +126,7 @@ def test_neutral(socket, action):
 def test_she_logs_in_only_to_her_databases(http):
     socket = Socket(http)
     with closing(socket.ws):
-        assert socket.call("conn", user=ANN[0], password=ANN[1], db="zqx_db")["code"] == DENIED
+        assert socket.call("conn", user=ANN[0], password=ANN[1], db="zqxjvk_db")["code"] == DENIED
 
 
 def test_a_hidden_table_is_prepared_like_a_missing_one(socket):
@@ -137,14 +137,14 @@ def test_a_hidden_table_is_prepared_like_a_missing_one(socket):
         replies = [socket.call(action, stmt_id=id, **args) for action, args in steps]
         return [(reply["code"], reply["message"].replace(table, "")) for reply in replies]
 
-    assert replies("zqx_child") == replies("zqx_chile") and replies("zqx_child")[-1][0] != 0
+    assert replies("zqxjvk_child") == replies("zqxjvk_chile") and replies("zqxjvk_child")[-1][0] != 0
 
 
 def test_writes_are_refused(socket):
     assert socket.call("insert", protocol=1, data=LINE)["code"] == DENIED
     id = socket.ok("init")["stmt_id"]
     socket.call("prepare", stmt_id=id, sql="INSERT INTO ? VALUES (?, ?)")
-    replies = [socket.call(action, stmt_id=id, name="zqx_normal", tags=[]) for action in INSERT_STEPS]
+    replies = [socket.call(action, stmt_id=id, name="zqxjvk_normal", tags=[]) for action in INSERT_STEPS]
     assert all(reply["code"] for reply in replies[1:]), replies
     assert_nothing_hidden(replies)
 
@@ -159,6 +159,6 @@ def test_consumers_are_refused(http):
     socket = Socket(http, "/rest/tmq")
     with closing(socket.ws):
         login = {"user": ANN[0], "password": ANN[1]}
-        assert socket.call("subscribe", group_id="g", topics=["zqx_topic"], **login)["code"] == NO_PRIVILEGE
+        assert socket.call("subscribe", group_id="g", topics=["zqxjvk_topic"], **login)["code"] == NO_PRIVILEGE
         for action in CONSUMER_STEPS:
-            assert "tmq not init" in str(socket.call(action, topic="zqx_topic")), action
+            assert "tmq not init" in str(socket.call(action, topic="zqxjvk_topic")), action
