@@ -227,9 +227,9 @@ pub struct FinalWindows {
     pub keep_digest: Option<u64>,
     /// The latest clock by which it hid them, in nanoseconds since the Unix epoch.
     pub hidden_at_ns: Option<i64>,
-    /// From release 0.4.0: the start of the latest window that may have ignored a change.
+    /// Kept like `steady_digest`.
     pub ignored_until: Option<i64>,
-    /// Earlier source rows may have been deleted by an expiry that left no record.
+    /// From release 0.5.0 or earlier: earlier source rows may have been deleted by an expiry that left no record.
     pub missing_before: Option<i64>,
     /// From release 0.4.0: KEEP may have hidden the earlier rows of a source table that has been dropped.
     pub dropped_before: Option<i64>,

@@ -27,6 +27,26 @@ fn format_10_opens_with_all_its_data() {
 }
 
 #[test]
+fn results_without_rows_in_a_vgroup_of_format_10_are_final_for_their_table_alone() {
+    let mut server = Fixture::named("format-10").unpack();
+    server.reconfigure(&WITHOUT_EXECUTOR, None);
+    server.start_again();
+    let create = "USE streams_a; CREATE STREAM st TRIGGER AT_ONCE FILL_HISTORY 1 INTO r AS \
+                  SELECT _wstart AS w, SUM(v) AS total FROM m PARTITION BY tbname INTERVAL(1s)";
+    let totals = "SELECT total FROM streams_@.r ORDER BY total";
+    server.sql(&format!(
+        "CREATE STABLE streams_a.m (ts TIMESTAMP, v INT) TAGS (k INT); \
+         INSERT INTO streams_a.a USING streams_a.m TAGS (1) VALUES (1700000000000, 1) (1700000005000, 2) \
+         streams_a.b USING streams_a.m TAGS (1) VALUES (1700000000000, 10) (1700000005000, 20); {create}"
+    ));
+    await_rows(&server, "a", totals, "1 2 10 20");
+    // No stream learns of this, as with an expiry of that format.
+    server.sql(&format!("DROP STREAM st; DELETE FROM streams_a.a WHERE ts = 1700000000000; {create}"));
+    server.sql("INSERT INTO streams_a.b VALUES (1700000000001, 30)");
+    await_rows(&server, "a", totals, "1 2 20 40");
+}
+
+#[test]
 fn format_11_opens_with_all_its_data() {
     check_with(&Fixture::named("format-11"), &WITHOUT_EXECUTOR);
 }

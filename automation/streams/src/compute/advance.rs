@@ -16,7 +16,7 @@ use super::piece::{Piece, Size, Windows};
 use super::raise::Raise;
 use super::ranges::{before, hull, range};
 use super::worker::Worker;
-use super::{fallback, unfinished};
+use super::{loss, unfinished};
 use crate::source_keep::cut_off;
 
 /// The expired rows of the tables that share a final range.
@@ -59,7 +59,7 @@ pub(super) async fn advance(cx: &mut Context<'_>, worker: &mut Worker, now_ns: i
     let raise =
         Raise::prepare(cx, owners.iter().map(|(owner, due)| (owner.clone(), keys(due))).collect()).await?;
     let until_ns = needed_until_ns(cx, worker, &tables, &owners).await?;
-    if fallback::check_all(cx, &worker.children, HashMap::new()).await? {
+    if loss::check_all(cx, &worker.children, HashMap::new()).await? {
         return Err(cx.repeat());
     }
     raise.apply(cx);

@@ -27,7 +27,6 @@ impl Computation {
             match change {
                 Change::Rows { table, time, spacing } => self.note_ignored(Some(table), *time, Some(spacing)),
                 Change::Deleted { table, time } => {
-                    self.causes.has_delete = true;
                     self.note_ignored(table.as_ref(), *time, None);
                     self.worker.schedule.future.note_removed(table.as_deref(), *time);
                     self.worker.schedule.invalidate(
@@ -112,7 +111,7 @@ impl Computation {
             self.note_ignored(Some(name), TimeRange::ALL, None);
         }
         let plan = &self.definition.plan;
-        self.causes.has_table_change = true;
+        self.has_table_change = true;
         if is_dropped {
             self.finality.is_check_due = true;
             self.worker.schedule.note_dropped(name);

@@ -41,8 +41,6 @@ pub(super) struct Context<'a> {
     pub target_keep: SourceKeep,
     /// The stream's WATERMARK.
     pub watermark_ns: i64,
-    /// Whether its trigger also writes windows that have not closed.
-    pub writes_open_windows: bool,
     pub expiry: Expiry,
     pub horizons: Horizons,
     /// What the checkpoint allows expiry to delete.
@@ -56,7 +54,8 @@ pub(super) struct Context<'a> {
     /// Set while the first horizons are found.
     pub is_new: bool,
     pub finals: FinalWindows,
-    pub causes: Causes,
+    /// Whether a changed tag or a dropped table is not in the target yet.
+    pub has_table_change: bool,
     /// No result has a later row, unless it was written since the stream last had no work.
     pub settled_until: i64,
     /// Whether the step belongs to a pass over the stored rows.
@@ -73,14 +72,6 @@ pub(super) struct Context<'a> {
     pub skipped_results: usize,
     /// Set with an error if the step must be repeated after a key tag of the target has got this type.
     pub wider_tag: Option<(String, model::DataType)>,
-}
-
-/// The kinds of changes that are not in the target yet, besides written rows.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Causes {
-    pub has_delete: bool,
-    /// A changed tag or a dropped table.
-    pub has_table_change: bool,
 }
 
 impl<'a> Context<'a> {
@@ -143,7 +134,7 @@ impl<'a> Context<'a> {
 
     /// Whether the step follows changes of the source. A pass also visits windows that nothing has changed.
     pub const fn is_change(&self) -> bool {
-        !self.is_pass || self.causes.has_table_change
+        !self.is_pass || self.has_table_change
     }
 
     /// The error that ends the step, and makes the stream take it again.

@@ -58,7 +58,7 @@ async fn unusual_keeps(cx: &mut Context<'_>) -> Result<HashMap<Arc<str>, u64>> {
 }
 
 /// What a stream's first horizons cover: the rows that were `expired` at `now_ns`, and the results that are older than any
-/// row. Those may come from another source.
+/// row. Those may come from another source, or from rows that expired before format 11, under a shorter KEEP than today's.
 pub(super) async fn before_stream(
     cx: &Context<'_>,
     children: &Children,
@@ -70,20 +70,33 @@ pub(super) async fn before_stream(
     let (plan, options) = (cx.plan(), &cx.expiry.database.options);
     let kept_from =
         plan.first_open(*options.accepted_ticks_within(cx.expiry.keep.longest_minutes, now_ns).start());
-    let mut results = first_keys(cx, None, before(kept_from)).await?;
+    let recorded_from = cx.expiry.recorded_from();
+    let mut results = first_keys(cx, None, before(kept_from.max(plan.first_open(recorded_from)))).await?;
     results.retain(|child, _| plan.owns_child(child));
     let Some(oldest) = results.values().min().copied() else { return Ok(hidden) };
     // A variable window can have begun long ago, and need its hidden rows. Only release 0.4.0 has left those out.
     let has_live_rows = plan.window().is_variable() && !is_upgraded;
     let live = if has_live_rows { std::mem::take(&mut hidden) } else { HashMap::new() };
     let all_live = hull(live.values().copied());
+    let stored = if recorded_from > kept_from {
+        table_extents(cx, None, before(recorded_from)).await?
+    } else {
+        HashMap::new()
+    };
+    let all_stored = hull(stored.values().copied());
     for table in all_tables(cx).await? {
         let family = children.family(&table);
         let own = family.iter().filter_map(|child| results.get(*child)).min().copied();
-        let (first, live) =
-            if family.is_empty() { (Some(oldest), Some(&all_live)) } else { (own, live.get(&table)) };
+        let (first, live, stored) = if family.is_empty() {
+            (Some(oldest), Some(&all_live), Some(&all_stored))
+        } else {
+            (own, live.get(&table), stored.get(&table))
+        };
         if let Some(first) = first {
-            let end = plan.first_row_from(kept_from).min(live.map_or(i64::MAX, |rows| rows.first));
+            let first_row = stored.map_or(i64::MAX, |rows| rows.first).min(recorded_from);
+            let unrecorded_end = if first < plan.first_open(first_row) { first_row } else { i64::MIN };
+            let end = plan.first_row_from(kept_from).max(unrecorded_end);
+            let end = end.min(live.map_or(i64::MAX, |rows| rows.first));
             let rows = hidden.entry(table).or_insert(NONE);
             *rows = hull([*rows, range(plan.first_row_from(first), end - 1)]);
         }

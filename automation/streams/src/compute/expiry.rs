@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use mnode::Database;
-use model::stream::{FinalWindows, Stream};
+use model::stream::Stream;
 use model::{CLOCK_TOLERANCE_NS, DatabaseInfo, TableKeeps};
 use query::source::TimeRange;
-use vnode::{Retention, Unrecorded};
+use vnode::Retention;
 
 use super::ranges::{NONE, before, hull};
 use crate::source_keep::SourceKeep;
@@ -31,18 +31,6 @@ pub(super) struct Expiry {
     pub answers: Option<Arc<[Retention]>>,
     /// The KEEP of the target that its vgroups have confirmed since then.
     pub target_keep: Option<SourceKeep>,
-    /// The bound up to which `unrecorded` has searched since then, among the results that this KEEP shows.
-    pub searched: Searched,
-    /// It has found that earlier rows are missing.
-    pub missing_before: i64,
-}
-
-/// A bound of [`Unrecorded`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Searched {
-    Nothing,
-    Likely,
-    Possible,
 }
 
 /// The times at which a table, or any table of the source, may lack rows.
@@ -75,7 +63,6 @@ impl Expiry {
     pub fn new(stream: Arc<Stream>, database: &Database) -> Self {
         Self {
             keep: SourceKeep::of(&stream, database),
-            missing_before: stream.progress.finals.missing_before.unwrap_or(i64::MIN),
             stream,
             database: Arc::clone(&database.info),
             clock_jumps: 0,
@@ -83,13 +70,7 @@ impl Expiry {
             hiding_ns: i64::MIN,
             answers: None,
             target_keep: None,
-            searched: Searched::Nothing,
         }
-    }
-
-    /// Fills in the bound that the vgroups cannot tell again.
-    pub fn save(&self, finals: &mut FinalWindows) {
-        finals.missing_before = (self.missing_before > i64::MIN).then_some(self.missing_before);
     }
 
     /// Call it before each step. Returns whether the database has changed or the clock has jumped.
@@ -100,7 +81,7 @@ impl Expiry {
             || (has_policies && self.keep != SourceKeep::of(&self.stream, database));
         if has_changed {
             let new = Self::new(Arc::clone(&self.stream), database);
-            *self = Self { clock_jumps, missing_before: self.missing_before, ..new };
+            *self = Self { clock_jumps, ..new };
         }
         self.now_ns = now_ns;
         self.pass_time(now_ns);
@@ -166,18 +147,17 @@ impl Expiry {
         self.answers().iter().map(of).fold(Loss { assumed: hull(dropped), ..Loss::NONE }, Loss::union)
     }
 
-    /// The latest bounds of all vgroups.
-    pub fn unrecorded(&self) -> Option<Unrecorded> {
-        self.answers().iter().filter_map(|answer| answer.unrecorded).reduce(|left, right| Unrecorded {
-            before: left.before.max(right.before),
-            likely_before: left.likely_before.max(right.likely_before),
-        })
+    /// Expiry has left a record of each later row that it has deleted.
+    pub fn recorded_from(&self) -> i64 {
+        let bounds = self.answers().iter().filter_map(|answer| answer.unrecorded);
+        bounds.map(|bounds| bounds.before).max().unwrap_or(i64::MIN)
     }
 
     /// The loss of one table of `vgroup`, or of all.
     pub fn loss(&self, vgroup: &Retention, keep_minutes: u64, deleted: Option<TimeRange>) -> Loss {
         let likely_before = vgroup.unrecorded.map_or(i64::MIN, |bounds| bounds.likely_before);
         let assumed = likely_before.min(self.edge(keep_minutes));
-        Loss { deleted: hull(deleted), assumed: before(assumed.max(self.missing_before)) }
+        let missing_before = self.stream.progress.finals.missing_before.unwrap_or(i64::MIN);
+        Loss { deleted: hull(deleted), assumed: before(assumed.max(missing_before)) }
     }
 }

@@ -133,6 +133,9 @@ pub(super) async fn each_key(
     keys: TimeRange,
     note: &mut (dyn FnMut(&str, i64) + Send),
 ) -> Result<()> {
+    if keys.is_empty() {
+        return Ok(());
+    }
     let mut result = cx.query(query(select(cx, [table_name(), timestamp()], children, keys))).await?;
     while let Some(batch) = result.query.next().await.transpose()? {
         let (names, keys) = (names_of(batch.columns().first())?, ticks_of(batch.columns().get(1))?);

@@ -12,7 +12,7 @@ use super::expiry::Expiry;
 use super::extent::has_results;
 use super::ranges::range;
 use super::worker::Worker;
-use super::{advance, expired_rows, fallback, retention};
+use super::{advance, expired_rows, loss, retention};
 use crate::source_keep::{WRITE_MARGIN_NS, advance_due_ns};
 
 /// The pause while the clock is in doubt.
@@ -156,7 +156,7 @@ impl Finality {
                 .await?;
         }
         cx.is_new = self.is_new && hidden_at_ns.is_some();
-        let has_grown = Box::pin(fallback::check_all(cx, &worker.children, hidden)).await?;
+        let has_grown = Box::pin(loss::check_all(cx, &worker.children, hidden)).await?;
         // The window at the edge of KEEP has visible rows, but gets no result.
         if let Some((time, table)) = newest.filter(|_| has_grown && fills_history) {
             let keys = cx.plan().starts(range(time, time));

@@ -15,9 +15,9 @@ use query::stream::{FittedPlan, WindowKind};
 use super::children::{Children, child_of};
 use super::context::{Budget, Context, names_of};
 use super::diff::{ChildRows, compare, ticks_of};
-use super::fallback;
 use super::gather::Gathered;
 use super::history::History;
+use super::loss;
 use super::neighbours::Neighbours;
 use super::open::Open;
 use super::part::Part;
@@ -167,7 +167,7 @@ impl Job {
             let tables = self.others.is_none().then(|| self.by_table.keys().cloned().collect());
             let bounds = Arc::clone(&cx.bounds);
             cx.read_all();
-            if Box::pin(fallback::after_read(cx, children, tables, first_row)).await? {
+            if Box::pin(loss::after_read(cx, children, tables, first_row)).await? {
                 return Err(cx.repeat());
             }
             cx.bounds = bounds;
@@ -181,7 +181,7 @@ impl Job {
         let names = Vec::from_iter(self.partitions.iter().map(|partition| Arc::clone(&partition.child)));
         let (mut stale, mut moved) = (Vec::new(), Vec::new());
         // A changed tag also moves results between shared partitions. A pass forgets its cause in a restart.
-        let may_move = (cx.causes.has_table_change || cx.is_pass) && !has_composite_key(cx.plan());
+        let may_move = (cx.has_table_change || cx.is_pass) && !has_composite_key(cx.plan());
         for &(index, time) in &difference.deletes {
             let partition = self.partitions.get(index).invariant("an index of a partition is valid")?;
             let deletes = if may_move || partition.is_former { &mut moved } else { &mut stale };

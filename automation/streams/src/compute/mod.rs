@@ -16,14 +16,15 @@
 //!    out windows of the `history`. `orphans` removes the results of dropped tables.
 //! 4. `horizons` says which results are final. `finality` decides when `advance` moves them past the `expired_rows`, up to
 //!    the `unfinished` windows. `raise` finds the readings for the new ones.
-//! 5. `fallback` covers the rows that were lost all the same, up to the ends of their `lost_windows`. `retention` and
-//!    `unrecorded` find those rows, and `expiry` remembers the answers.
+//! 5. `loss` covers the rows that were lost all the same, up to one `bound` for each final range. `retention` asks the vgroups
+//!    for those rows, and `expiry` remembers the answers.
 //!
 //! `ranges`, `dirty`, `piece`, `closing`, `lateness`, `future`, `history`, `schedule`, `search`, `nearest`, `scope`, `gather`,
 //! `diff`, `horizons`, `expiry` and `clock_guard` do no I/O.
 
 mod advance;
 mod backfill;
+mod bound;
 mod boundaries;
 mod changes;
 mod children;
@@ -37,7 +38,6 @@ mod dirty;
 mod expired_rows;
 mod expiry;
 mod extent;
-mod fallback;
 mod finality;
 mod future;
 mod gather;
@@ -47,7 +47,7 @@ mod job;
 mod keep;
 mod lateness;
 mod lookup;
-mod lost_windows;
+mod loss;
 mod nearest;
 mod neighbours;
 mod open;
@@ -64,7 +64,6 @@ mod search;
 mod spans;
 mod step;
 mod unfinished;
-mod unrecorded;
 mod worker;
 mod write;
 
@@ -74,7 +73,6 @@ use std::sync::Arc;
 use backfill::Pass;
 use children::Children;
 use clock_guard::ClockGuard;
-use context::Causes;
 use definition::Definition;
 use engine::Engine;
 use expiry::Expiry;
@@ -121,9 +119,6 @@ pub(crate) struct Computation {
     is_review_due: bool,
     clock_guard: ClockGuard,
     expiry: Expiry,
-    /// Whether the first search for `unrecorded` expiry waits for the stream to catch up.
-    awaits_search: bool,
-    is_search_due: bool,
     finals: FinalWindows,
     horizons: Horizons,
     finality: Finality,
@@ -133,7 +128,8 @@ pub(crate) struct Computation {
     save_due_ns: i64,
     /// See [`horizon_store::uid`].
     store: Option<TableUid>,
-    causes: Causes,
+    /// See [`context::Context::has_table_change`].
+    has_table_change: bool,
     /// See [`context::Context::settled_until`].
     settled_until: i64,
     backfill: Option<Pass>,
@@ -197,15 +193,13 @@ impl Computation {
                 is_review_due: false,
                 clock_guard: ClockGuard::default(),
                 expiry,
-                awaits_search: stream.progress.min_time.is_some(),
-                is_search_due: false,
                 finals: stream.progress.finals.clone(),
                 horizons,
                 finality,
                 final_until: stream.progress.final_until,
                 save_due_ns: 0,
                 store: horizon_store::uid(&engine.metadata()),
-                causes: Causes::default(),
+                has_table_change: false,
                 settled_until: stream.progress.max_time.unwrap_or(i64::MAX),
                 backfill: stream.progress.backfill.clone().map(Pass::at),
                 ignored_before_pass: if has_begun { Ignored::default() } else { stream.progress.ignored },
@@ -235,10 +229,6 @@ impl Computation {
         self.is_review_due = self.review_due_ns().is_some_and(|due_ns| due_ns <= now_ns);
         self.finality.note_caught_up();
         self.worker.schedule.closing.advance_clock(&self.definition.plan, now_ns);
-        // A later row could hide what is missing. A pending DELETE would look like it.
-        if self.awaits_search && !self.causes.has_delete {
-            (self.awaits_search, self.is_search_due) = (false, true);
-        }
     }
 
     fn review_due_ns(&self) -> Option<i64> {
@@ -283,7 +273,6 @@ impl Computation {
             && !self.has_orphans
             && !self.is_watermark_ahead
             && !self.is_review_due
-            && !self.is_search_due
             && !self.finality.is_check_due
             && !(self.finality.is_ready() && self.backfill.is_none())
             && !self.is_source_dropped
@@ -294,7 +283,6 @@ impl Computation {
     pub(crate) fn save(&self, progress: &mut StreamProgress) {
         self.worker.schedule.save(progress);
         progress.finals.clone_from(&self.finals);
-        self.expiry.save(&mut progress.finals);
         progress.mixture =
             self.mixture.filter(|_| self.engine.metadata().level().has(model::Feature::NewerFields));
         progress.goes_on = progress.last_error.is_some();

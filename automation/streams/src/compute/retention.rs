@@ -12,7 +12,7 @@ use routing::layout::vgroup_for;
 use vnode::{Retention, RetentionRequest};
 
 use super::context::{Context, NAMES_MAX};
-use super::expiry::{Expiry, Loss, Searched};
+use super::expiry::{Expiry, Loss};
 use crate::source_keep::SourceKeep;
 
 /// One table of the source.
@@ -43,7 +43,7 @@ async fn follow_target(cx: &mut Context<'_>) -> Result<()> {
     if has_other_keep(&answers, &cx.target_database, cx.target_uid, cx.target_keep) {
         return Err(cx.repeat());
     }
-    (cx.expiry.target_keep, cx.expiry.searched) = (Some(cx.target_keep), Searched::Nothing);
+    cx.expiry.target_keep = Some(cx.target_keep);
     Ok(())
 }
 

@@ -6,17 +6,16 @@ use std::time::Duration;
 use engine::Session;
 use futures::future::BoxFuture;
 use mnode::StableChange;
-use model::stream::Trigger;
 use model::{DataType, Result};
 use query::source::{ScanBounds, TimeRange};
 use query::stream::CounterSeries;
 use routing::MetadataChange;
 
 use super::clock_guard::Verdict;
-use super::context::{Causes, Context};
+use super::context::Context;
 use super::definition::{Definition, find_target};
 use super::job::Report;
-use super::{Computation, Step, lookup, orphans, retention, review, unrecorded};
+use super::{Computation, Step, lookup, orphans, retention, review};
 use crate::source_keep::SourceKeep;
 
 /// The backfill gets a step after this many others, so that it ends under a constant load.
@@ -74,7 +73,6 @@ impl Computation {
             session,
             definition: &definition,
             watermark_ns: self.create.watermark_ns,
-            writes_open_windows: self.worker.schedule.trigger() != Trigger::WindowClose,
             expiry: self.expiry.clone(),
             horizons: std::mem::take(&mut self.horizons),
             hold: self.finality.valid_hold,
@@ -83,7 +81,7 @@ impl Computation {
             has_backlog: self.finality.hold().is_none(),
             is_new: false,
             finals: std::mem::take(&mut self.finals),
-            causes: self.causes,
+            has_table_change: self.has_table_change,
             settled_until: self.settled_until,
             is_pass: false,
             must_repeat: false,
@@ -109,12 +107,9 @@ impl Computation {
             return Ok(Step { rows: 0, skipped: None });
         }
         let report = report?;
-        if self.is_settled() {
-            self.causes.has_delete = false;
-            if self.backfill.is_none() {
-                self.settled_until = self.worker.schedule.max_time().unwrap_or(i64::MAX);
-                self.causes = Causes::default();
-            }
+        if self.is_settled() && self.backfill.is_none() {
+            self.settled_until = self.worker.schedule.max_time().unwrap_or(i64::MAX);
+            self.has_table_change = false;
         }
         self.mixture = cx.mixture;
         self.has_skipped |= cx.skipped.is_some();
@@ -147,9 +142,6 @@ impl Computation {
             return Ok(Report::default());
         }
         Box::pin(retention::prepare(cx)).await?;
-        let is_recomputation = self.causes.has_table_change || self.backfill.is_some();
-        Box::pin(unrecorded::search(cx, is_recomputation || self.is_search_due)).await?;
-        self.is_search_due = false;
         if self.finality.is_check_due {
             Box::pin(self.finality.check(cx, &mut self.worker, self.backfill.is_some())).await?;
         }

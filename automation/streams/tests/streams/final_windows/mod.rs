@@ -2,7 +2,7 @@
 
 mod acceptance;
 mod changes;
-mod fallback;
+mod loss;
 mod readings;
 mod upgrade;
 mod variable;

@@ -10,16 +10,32 @@ use model::Result;
 use query::source::TimeRange;
 use query::stream::Partitioning;
 
+use super::bound::{self, Bound};
 use super::children::Children;
 use super::context::{Context, NAMES_MAX};
 use super::expiry::Loss;
 use super::extent::all_tables;
 use super::horizons::{Owner, owner_of};
-use super::lost_windows::{self, Lost};
 use super::raise::Raise;
 use super::ranges::{NONE, hull};
 use super::retention::{self, TableLoss};
 use crate::source_keep::cut_off;
+
+/// What the tables of one final range have lost.
+#[derive(Debug)]
+struct Lost {
+    rows: TimeRange,
+    /// The tables that lack rows from their horizon on.
+    tables: Vec<Arc<str>>,
+    /// Whether a vgroup has recorded some of it.
+    is_recorded: bool,
+    /// Whether the stream had not allowed that.
+    is_unexpected: bool,
+}
+
+impl Lost {
+    const NONE: Self = Self { rows: NONE, tables: Vec::new(), is_recorded: false, is_unexpected: false };
+}
 
 /// For a job that has read `tables`, or all, from `first_row` on. Returns whether more windows are final now.
 pub(super) async fn after_read(
@@ -80,20 +96,21 @@ async fn cover(
     if lost.is_empty() {
         return Ok(false);
     }
-    let keys = Box::pin(lost_windows::find(cx, children, &mut lost)).await?;
+    let bound = |lost: &Lost| Bound { keys: cx.plan().starts(lost.rows), has_results: false };
+    let mut bounds: HashMap<_, _> = lost.iter().map(|(owner, lost)| (owner.clone(), bound(lost))).collect();
+    Box::pin(bound::widen(cx, children, &mut bounds)).await?;
     let mut unreported = Vec::new();
     for (owner, lost) in &lost {
+        let has_results = bounds.get(owner).is_some_and(|bound| bound.has_results);
         // Without a result of the lost rows, the step from the older reading includes theirs.
-        lost.tables
-            .iter()
-            .filter(|_| lost.has_results)
-            .for_each(|(table, _)| cx.horizons.forget_readings(table));
-        if !cx.is_new && (lost.is_unexpected || (lost.has_results && lost.is_recorded)) {
+        lost.tables.iter().filter(|_| has_results).for_each(|table| cx.horizons.forget_readings(table));
+        if !cx.is_new && (lost.is_unexpected || (has_results && lost.is_recorded)) {
             cx.note_final(owner.as_deref(), cx.plan().starts(lost.rows).last_inclusive);
-        } else if lost.has_results {
-            unreported.extend(lost.tables.iter().filter_map(|(table, _)| tables.get_key_value(table)));
+        } else if has_results {
+            unreported.extend(lost.tables.iter().filter_map(|table| tables.get_key_value(table)));
         }
     }
+    let keys = bounds.into_iter().map(|(owner, bound)| (owner, bound.keys)).collect();
     Raise::prepare(cx, keys).await?.apply(cx);
     unreported.into_iter().for_each(|(name, table)| cx.horizons.note_lost_readings(name, table.uid));
     retention::confirm(cx).map(|()| true)
@@ -127,7 +144,7 @@ fn by_owner(
         found.is_unexpected |=
             is_recorded && !is_expected(all, keep_minutes) && !(may_be_shared && cx.hold.is_none());
         if loss.reaches(cx.horizons.bound(plan, table).horizon) {
-            found.tables.push((Arc::clone(table), loss.time().last_inclusive));
+            found.tables.push(Arc::clone(table));
         }
     }
     lost

@@ -35,6 +35,21 @@ async fn the_result_with_the_step_from_a_lost_reading_is_final() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_loss_of_one_table_leaves_the_windows_of_another_live() {
+    let m = Meters::new().await;
+    m.create("", "SUM(v)", DAILY).await;
+    m.write("a", &[(-20, 6, 1), (-2, 6, 2)]).await;
+    m.write("b", &[(-20, 6, 10), (-2, 6, 20)]).await;
+    m.run().await;
+    m.f.sql("PAUSE STREAM st").await;
+    m.expire("TABLE raw.a", -5).await;
+    m.f.sql("RESUME STREAM st").await;
+    m.write("b", &[(-20, 7, 30)]).await;
+    m.f.sql("ALTER TABLE raw.a SET TAG k = 2").await;
+    assert_eq!(m.run().await, "1:1 1:40 1:20 2:2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_current_window_takes_its_step_from_the_reading_before_a_deleted_one() {
     for window in [DAILY, SHARED] {
         let m = Meters::new().await;
