@@ -65,14 +65,15 @@ impl Streams {
         let note = Box::pin(stored_rows::note(&self.engine, session, cx, &create, &plan, kept_from)).await;
         // Before the target is created, so that an offline source vgroup leaves nothing behind.
         let offsets = source_log_ends(&self.engine, &source.database.name).await?;
-        let prepared = self.prepare_stream_target(session, &database, target, plan).await;
+        let mut stored = Box::new(CreateStream::clone(&create));
+        let prepared = self.prepare_stream_target(session, &database, &mut stored, plan).await;
         let (target_uid, fitted) = prepared.map_err(|error| error.or_at(target.at.0))?;
         self.engine.check_no_doubled_series(&source, &database, target_uid, &fitted).await?;
         let stream = Stream {
             id: StreamId::default(),
             name: create.name.clone(),
             owner: session.user.to_string(),
-            sql: create.sql.clone(),
+            sql: stored.sql,
             database: cx.database.clone(),
             zone: query::zone_text(cx.zone),
             source_database: source.database.name.clone(),
@@ -127,7 +128,9 @@ impl Streams {
         }
         let is_same = parse_create_stream(&known.sql).is_ok_and(|known| {
             let (sql, translation) = (create.sql.clone(), create.translation.clone());
-            CreateStream { if_not_exists: true, sql, translation, ..known } == *create
+            // A match by name has added its list of columns.
+            let columns = if create.columns.is_empty() { Vec::new() } else { known.columns };
+            CreateStream { if_not_exists: true, columns, sql, translation, ..known } == *create
         });
         let with = if is_same { "" } else { " with another definition" };
         Ok(Some(Outcome::Noted(format!("stream {} exists{with}, nothing was changed", create.name))))
@@ -168,14 +171,15 @@ impl Streams {
         Ok(*options.accepted_ticks_within(minutes, now_ns).start())
     }
 
-    /// Creates the target if it is missing, and checks that the stream's results fit it.
+    /// Creates the target if it is missing, and checks that the stream's results fit it. `create` may get a list of columns.
     async fn prepare_stream_target(
         &self,
         session: &Session,
         database: &DatabaseInfo,
-        target: &ObjectName,
-        plan: StreamPlan,
+        create: &mut CreateStream,
+        mut plan: StreamPlan,
     ) -> Result<(TableUid, FittedPlan)> {
+        let target = create.target.clone();
         let (precision, database) = (database.options.precision, database.name.as_str());
         let mut found = self.engine.find(database, &target.name).await?;
         if found.is_none() {
@@ -188,6 +192,7 @@ impl Streams {
         }
         match found {
             Some(Found::Stable { stable, .. }) => {
+                plan.match_by_name(create, &stable.schema)?;
                 plan.fit(&stable.schema, precision).map(|fitted| (stable.uid, fitted))
             }
             Some(Found::Table(_)) => {

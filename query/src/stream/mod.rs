@@ -10,6 +10,7 @@
 mod analyze;
 mod child;
 mod closed_side;
+mod column_names;
 mod counters;
 mod key_tags;
 mod neighbours;

@@ -31,6 +31,8 @@ pub(super) enum KeyPart {
 #[derive(Clone, Debug)]
 pub(super) struct Outputs {
     pub(super) list: Vec<Output>,
+    /// The same in the order in which `INTO t (..)` would name them.
+    pub(super) listed: Vec<Output>,
     /// Whether the list changes with the source's schema, as with `*` or `LAST(*)`.
     pub(super) has_wildcard: bool,
     /// Selected but not stored: the number of rows for COUNT_WINDOW, then what keeps the meaning of the query.
@@ -64,10 +66,12 @@ impl Outputs {
             expand(&select.items, &source.scope)?.into_iter().zip(columns).map(output).collect();
         // A list of names may map the key from any position.
         let has_keys = keys.iter().all(|key| list.iter().any(|output| output.key == key.key));
+        let written = list.clone();
         if !(has_keys && named == list.len()) {
             keys.into_iter().enumerate().for_each(|(index, key)| place_key(&mut list, index, key));
         }
-        Ok(Self { list, has_wildcard: select.items.iter().any(is_wildcard), hidden: Vec::new() })
+        let listed = if has_keys && written.len() == list.len() { written } else { list.clone() };
+        Ok(Self { list, listed, has_wildcard: select.items.iter().any(is_wildcard), hidden: Vec::new() })
     }
 }
 

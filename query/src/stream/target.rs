@@ -141,7 +141,7 @@ impl StreamPlan {
     ) -> Result<Vec<Option<&Output>>> {
         let (outputs, columns) = (&self.outputs.list, &target.columns);
         if !self.column_names.is_empty() {
-            self.check_name_count()?;
+            let outputs = self.named_outputs(is_running)?;
             let mut seen = BTreeSet::new();
             for name in &self.column_names {
                 if target.column(name).is_none() {
@@ -154,7 +154,7 @@ impl StreamPlan {
                 }
             }
             let position = |def: &ColumnDef| self.column_names.iter().position(|name| *name == def.name);
-            return Ok(columns.iter().map(|def| outputs.get(position(def)?)).collect());
+            return Ok(columns.iter().map(|def| outputs.get(position(def)?).copied()).collect());
         }
         let has_equal_count = outputs.len() == columns.len();
         // The positions that a wildcard gives change when a column is added to the source.
@@ -176,6 +176,23 @@ impl StreamPlan {
         let detail = format!("the target has {} columns, and {}", columns.len(), self.describe_outputs());
         Err(Error::with(Code::ColumnCount, detail)
             .hint("select one value for each column, or name the columns as in INTO t (ts, a, b)"))
+    }
+
+    /// The result for each name in `INTO t (..)`.
+    fn named_outputs(&self, is_running: bool) -> Result<Vec<&Output>> {
+        let outputs = &self.outputs.list;
+        // If the list has the results' own names, a column that was added to the source is left out.
+        if is_running && self.outputs.has_wildcard && outputs.len() > self.column_names.len() {
+            let mut rest = outputs.iter();
+            let time = rest.next();
+            let values =
+                self.column_names.iter().skip(1).map(|name| rest.find(|output| output.name == *name));
+            if let Some(named) = [time].into_iter().chain(values).collect::<Option<Vec<_>>>() {
+                return Ok(named);
+            }
+        }
+        self.check_name_count()?;
+        Ok(outputs.iter().collect())
     }
 
     fn check_name_count(&self) -> Result<()> {

@@ -272,6 +272,64 @@ fn an_unfit_target_is_refused() {
     assert_eq!(plan.fit(&target, Precision::Ns).unwrap_err().code(), Code::StreamTargetInvalid);
 }
 
+/// The first result that `plan` writes, as `column=value`.
+fn first_result(store: &Store, plan: &FittedPlan) -> String {
+    let row = rows(&store.answer(plan.query(None, TimeRange::ALL)).unwrap()).remove(0);
+    let values = plan.columns().iter().zip(row).skip(1).map(|(def, value)| format!("{}={value}", def.name));
+    Vec::from_iter(values).join(" ")
+}
+
+/// The statement that is stored for a new stream into `target`, and its plan.
+fn matched(store: &Store, sql: &str, target: &TableSchema) -> (String, FittedPlan) {
+    let mut create = parse_create_stream(&format!("CREATE STREAM st {sql}")).unwrap();
+    let mut plan = analyzed(store, sql).unwrap();
+    plan.match_by_name(&mut create, target).unwrap();
+    (create.sql.replace("CREATE STREAM st ", ""), plan.fit(target, Precision::Ms).unwrap())
+}
+
+#[test]
+fn a_new_stream_matches_its_target_by_name_if_that_has_all_names() {
+    let store = store();
+    let target = schema(&store, "(t TIMESTAMP, total BIGINT, n BIGINT) TAGS (group_id BIGINT UNSIGNED)");
+    for (into, items, expected) in [
+        ("out", "_wstart, SUM(v) AS total, COUNT(*) AS n", "total=3 n=2"),
+        ("out", "_wstart AS ts, COUNT(*) AS n, SUM(v) AS total", "total=3 n=2"),
+        ("db.`out`", "COUNT(*) AS n, SUM(v) AS total", "total=3 n=2"),
+        ("out", "COUNT(*) AS n, _wstart, SUM(v) AS total", "total=3 n=2"),
+        ("out", "COUNT(*) AS n", "n=2"),
+        ("out", "COUNT(*) AS n, SUM(v) AS other", "total=2 n=3"),
+        ("out", "COUNT(*) AS n, SUM(v) AS n", "total=2 n=3"),
+        ("out (t, total, n)", "COUNT(*) AS n, SUM(v) AS total", "total=2 n=3"),
+    ] {
+        let (stored, plan) =
+            matched(&store, &format!("INTO {into} AS SELECT {items} FROM a INTERVAL(1h)"), &target);
+        assert_eq!(first_result(&store, &plan), expected, "{stored}");
+        let restarted = analyzed(&store, &stored).unwrap().refit(&target, Precision::Ms, &[]).unwrap();
+        assert_eq!(first_result(&store, &restarted), expected, "{stored}");
+    }
+
+    // A stream of an earlier release keeps its columns.
+    let earlier = analyzed(&store, "INTO out AS SELECT COUNT(*) AS n, SUM(v) AS total FROM a INTERVAL(1h)");
+    let earlier = earlier.unwrap().refit(&target, Precision::Ms, &[]).unwrap();
+    assert_eq!(first_result(&store, &earlier), "total=2 n=3");
+}
+
+#[test]
+fn a_wildcard_that_was_matched_by_name_survives_an_added_column() {
+    let table = |definition: &str, row: &str| {
+        Store::with(
+            "UTC",
+            &[&format!("CREATE TABLE w ({definition})"), &format!("INSERT INTO w VALUES ({row})")],
+        )
+    };
+    let before = table("ts TIMESTAMP, x INT, y INT", "0, 1, 2");
+    let target = schema(&before, "(t TIMESTAMP, y INT, own INT, x INT) TAGS (group_id BIGINT UNSIGNED)");
+    let (stored, _) = matched(&before, "INTO out AS SELECT * FROM w", &target);
+    let after = table("ts TIMESTAMP, x INT, y INT, z INT", "0, 1, 2, 3");
+    let plan = analyzed(&after, &stored).unwrap().refit(&target, Precision::Ms, &[]).unwrap();
+    assert_eq!(first_result(&after, &plan), "y=2 x=1");
+}
+
 #[test]
 fn a_running_stream_survives_added_columns() {
     let store = store();
