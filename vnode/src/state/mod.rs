@@ -233,7 +233,7 @@ impl VnodeState {
             self.shown_end = version.next();
             self.groups.close_passes(version);
         }
-        if matches!(kind, Kind::Meta | Kind::Delete) {
+        if kind == Kind::Meta {
             self.relation_ends.note_all(version.next());
         }
         if matches!(kind, Kind::Offset | Kind::Owner | Kind::Topic) {
@@ -463,6 +463,7 @@ impl VnodeState {
             DeleteScope::Whole { .. } => Hidden::All,
             DeleteScope::Tables(tables) => Hidden::Tables(tables.iter().map(|table| table.uid).collect()),
         };
+        self.relation_ends.note_write(record.owner, version.next());
         self.store.delete(version, record.owner, scope, range);
     }
 
