@@ -131,7 +131,7 @@ pub struct StreamProgress {
     pub max_time: Option<i64>,
     /// The oldest source timestamp processed. Without FILL_HISTORY, deletes and tag changes reach no further back.
     pub min_time: Option<i64>,
-    /// Every window that still waits for its trigger lies after this time. `None` if none waits.
+    /// Every window that still waits for its trigger lies after this time, except those of `stragglers`. `None` if none waits.
     pub closed_until: Option<i64>,
     /// Set while FILL_HISTORY or a recomputation is unfinished.
     pub backfill: Option<Backfill>,
@@ -162,6 +162,20 @@ pub struct StreamProgress {
     /// The latest time at which a source table had the readings of several counters.
     #[serde(skip)]
     pub mixture: Option<i64>,
+    /// The windows that wait although they lie before `closed_until`.
+    #[serde(skip)]
+    pub stragglers: Vec<Straggler>,
+}
+
+/// A source table that has yet to pass windows of long ago, as one with a slow clock has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Straggler {
+    /// Its name.
+    pub table: String,
+    /// The first waiting window start or row.
+    pub first: i64,
+    /// The last.
+    pub last_inclusive: i64,
 }
 
 impl StreamProgress {

@@ -3,7 +3,7 @@
 use model::Result;
 use model::horizon::ExpiryHold;
 use model::stream::{
-    Backfill, FinalWindows, FutureRows, Ignored, Stream, StreamId, StreamProgress, Untreated,
+    Backfill, FinalWindows, FutureRows, Ignored, Straggler, Stream, StreamId, StreamProgress, Untreated,
 };
 
 use crate::pb::mnode as pb;
@@ -49,7 +49,8 @@ message!(
         hold,
         final_until,
         goes_on,
-        mixture
+        mixture,
+        stragglers
     }
 );
 message!(ExpiryHold = pb::StreamExpiryHold { until_ns, checked_ns, keep_digest, keep_changed_ns });
@@ -71,6 +72,7 @@ message!(
         applied_untreated_rows
     } or default
 );
+message!(Straggler = pb::StreamStraggler { table, first, last_inclusive });
 message!(Untreated = pb::StreamUntreated { vgroup, from, end });
 message!(Backfill = pb::Backfill { since, next_time, next_table });
 required!(Box<Stream> = pb::Stream);

@@ -77,7 +77,7 @@ impl Pass {
         let stored = source_extent(cx, None, unseen).await?;
         let newest = (stored.rows > 0).then_some(stored.time.last_inclusive);
         if let Some(newest) = newest.or(worker.schedule.max_time()) {
-            worker.schedule.note_stored(cx.plan(), newest, whole);
+            worker.schedule.begin_pass(cx.plan(), newest, whole);
         }
         worker.schedule.future.note_stored_after(time_limit);
         let windows =

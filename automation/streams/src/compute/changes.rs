@@ -29,6 +29,7 @@ impl Computation {
                 Change::Deleted { table, time } => {
                     self.note_ignored(table.as_ref(), *time, None);
                     self.worker.schedule.future.note_removed(table.as_deref(), *time);
+                    self.worker.schedule.closing.note_deleted(&self.definition.plan, table.as_ref(), *time);
                     self.worker.schedule.invalidate(
                         &self.definition.plan,
                         table.as_ref(),

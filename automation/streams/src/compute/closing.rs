@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::Precision;
+use model::stream::Straggler;
 use query::source::TimeRange;
 use query::stream::{Partitioning, StreamPlan, TableGroup, WindowKind};
 
@@ -21,6 +22,10 @@ const SILENCE_MAX_NS: i64 = 2 * 3_600_000_000_000;
 const SEARCH_PAUSE_NS: i64 = 10_000;
 /// Further tables share the state of the empty name.
 const TABLES_MAX: usize = 1_000_000;
+/// A checkpoint names the tables that wait in windows this far behind the clock, so that a restart does not recompute all
+/// tables from there.
+const STRAGGLING_NS: i64 = 12 * SILENCE_MAX_NS;
+const STRAGGLERS_MAX: usize = 256;
 
 /// For INTERVAL its keys are window starts, and otherwise source times.
 #[derive(Debug)]
@@ -50,6 +55,8 @@ pub(super) struct Lookup {
     pub tables_from: i64,
     /// Any table may have rows in these times that were not noted.
     pub unnoted: TimeRange,
+    /// Whether a pass asks. An unknown table has then been silent since its newest row.
+    pub is_for_pass: bool,
 }
 
 /// The keys in which each partition is open.
@@ -81,7 +88,8 @@ struct Table {
 }
 
 impl Lookup {
-    pub const NONE: Self = Self { tables: Vec::new(), tables_from: i64::MAX, unnoted: NONE };
+    pub const NONE: Self =
+        Self { tables: Vec::new(), tables_from: i64::MAX, unnoted: NONE, is_for_pass: false };
 
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty() && self.unnoted.is_empty()
@@ -121,6 +129,34 @@ impl Closing {
 
     pub const fn earliest(&self) -> Option<i64> {
         self.earliest
+    }
+
+    /// The tables that wait far behind the clock, and the earliest waiting key of the others. `None` if there are too many.
+    pub fn split_stragglers(&self) -> Option<(Vec<Straggler>, Option<i64>)> {
+        let limit = self.rule.precision.ticks_from_ns(self.clock_ns.saturating_sub(STRAGGLING_NS));
+        if self.earliest.is_none_or(|earliest| earliest >= limit) {
+            return Some((Vec::new(), self.earliest));
+        }
+        let (mut stragglers, mut earliest) = (Vec::new(), None);
+        for (name, table) in &self.tables {
+            let TimeRange { first, last_inclusive } = table.waiting.hull();
+            if table.first_end >= limit || name.is_empty() {
+                earliest = earliest.into_iter().chain((first <= last_inclusive).then_some(first)).min();
+            } else if stragglers.len() < STRAGGLERS_MAX {
+                stragglers.push(Straggler { table: name.to_string(), first, last_inclusive });
+            } else {
+                return None;
+            }
+        }
+        stragglers.sort_unstable_by(|left, right| left.table.cmp(&right.table));
+        Some((stragglers, earliest))
+    }
+
+    /// Lets the windows of a checkpoint wait again.
+    pub fn restore(&mut self, plan: &StreamPlan, straggler: &Straggler, now_ns: i64) {
+        let keys = range(straggler.first, straggler.last_inclusive);
+        self.update(plan, &straggler.table.as_str().into(), keys, |table| table.advanced_ns = now_ns);
+        self.lookup.tables_from = self.lookup.tables_from.min(plan.first_row_from(keys.first));
     }
 
     pub fn has_due(&self) -> bool {
@@ -186,8 +222,10 @@ impl Closing {
         now_ns: i64,
     ) {
         let (rule, clock_ns, mut open) = (self.rule, self.clock_ns, keys);
+        let is_history = self.lookup.is_for_pass && !self.tables.contains_key(name);
+        let newest_ns = newest.saturating_mul(rule.precision.ns_per_tick());
         self.update(plan, name, NONE, |table| {
-            table.advance(newest, now_ns);
+            table.advance(newest, if is_history { newest_ns.min(now_ns) } else { now_ns });
             open.first = open.first.max(last_passed(plan, table.watermark(rule, clock_ns)).saturating_add(1));
         });
         self.update(plan, name, open, |_| {});
@@ -214,6 +252,23 @@ impl Closing {
                 // The lookup began at its rows, which may all be future rows.
                 (table.is_looked_up, table.group) = (table.newest > i64::MIN, groups.get(&name).copied());
             }
+        }
+    }
+
+    /// Rows of a table, or of all, are deleted. A table has not passed what only those rows had passed.
+    pub fn note_deleted(&mut self, plan: &StreamPlan, name: Option<&Arc<str>>, time: TimeRange) {
+        let (clock, lookup) = (self.rule.precision.ticks_from_ns(self.clock_ns), &mut self.lookup);
+        let mut forget = |name: &Arc<str>, table: &mut Table| {
+            if table.newest > i64::MIN && time.contains(table.newest) {
+                (table.newest, table.is_looked_up) = (i64::MIN, false);
+                let first = table.waiting.ranges().first().map(|keys| plan.first_row_from(keys.first));
+                lookup.tables_from = lookup.tables_from.min(first.unwrap_or(clock).min(clock));
+                lookup.tables.push(Arc::clone(name));
+            }
+        };
+        match name.filter(|_| plan.has_child_tables()) {
+            Some(name) => self.tables.get_mut(name).into_iter().for_each(|table| forget(name, table)),
+            None => self.tables.iter_mut().for_each(|(name, table)| forget(name, table)),
         }
     }
 

@@ -13,7 +13,8 @@
 //! 2. `worker` divides large pieces, leaves out their final `spans`, and widens each `part` of a piece to whole windows with
 //!    `boundaries` or `count`.
 //! 3. `job` runs the query, keeps the rows in its `scope`, and passes their `diff` with the target to `write`. It leaves
-//!    out windows of the `history`. `orphans` removes the results of dropped tables.
+//!    out windows of the `history`. `orphans` removes the results of dropped tables, and `retagged` the children
+//!    that a changed tag has emptied.
 //! 4. `horizons` says which results are final. `finality` decides when `advance` moves them past the `expired_rows`, up to
 //!    the `unfinished` windows. `raise` finds the readings for the new ones.
 //! 5. `loss` covers the rows that were lost all the same, up to one `bound` for each final range. `retention` asks the vgroups
@@ -56,6 +57,7 @@ mod part;
 mod piece;
 mod raise;
 mod ranges;
+mod retagged;
 mod retention;
 mod review;
 mod schedule;
@@ -281,10 +283,10 @@ impl Computation {
 
     /// Fills in everything but the offsets, the untreated records and the last error.
     pub(crate) fn save(&self, progress: &mut StreamProgress) {
-        self.worker.schedule.save(progress);
+        let has_newer_fields = self.engine.metadata().level().has(model::Feature::NewerFields);
+        self.worker.schedule.save(progress, has_newer_fields);
         progress.finals.clone_from(&self.finals);
-        progress.mixture =
-            self.mixture.filter(|_| self.engine.metadata().level().has(model::Feature::NewerFields));
+        progress.mixture = self.mixture.filter(|_| has_newer_fields);
         progress.goes_on = progress.last_error.is_some();
         (progress.hold, progress.final_until) = (self.finality.hold(), self.final_until);
         progress.backfill = self.backfill.as_ref().map(|pass| pass.position().clone());

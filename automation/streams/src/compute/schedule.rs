@@ -78,11 +78,16 @@ impl Schedule {
             let first = if closed_until == i64::MIN { closed_until } else { closed_until.saturating_add(1) };
             schedule.add_unnoted(plan, range(first, schedule.last_waiting(plan)), now_ns);
         }
+        progress.stragglers.iter().for_each(|straggler| schedule.closing.restore(plan, straggler, now_ns));
         schedule
     }
 
-    pub fn save(&self, progress: &mut StreamProgress) {
-        let waiting = self.closing.earliest().into_iter().chain(self.delayed.earliest());
+    /// `has_stragglers` says whether the checkpoint can hold them.
+    pub fn save(&self, progress: &mut StreamProgress, has_stragglers: bool) {
+        let split = has_stragglers.then(|| self.closing.split_stragglers()).flatten();
+        let (stragglers, earliest) = split.unwrap_or_else(|| (Vec::new(), self.closing.earliest()));
+        progress.stragglers = stragglers;
+        let waiting = earliest.into_iter().chain(self.delayed.earliest());
         progress.closed_until = waiting.min().map(|earliest| earliest.saturating_sub(1));
         progress.max_time = self.max_time;
         progress.min_time = self.min_time;
@@ -277,10 +282,11 @@ impl Schedule {
     }
 
     /// Notes the newest stored row of all tables. A pass over `keys` leaves the open windows to this schedule.
-    pub fn note_stored(&mut self, plan: &StreamPlan, max_time: i64, keys: TimeRange) {
+    pub fn begin_pass(&mut self, plan: &StreamPlan, max_time: i64, keys: TimeRange) {
         self.max_time = self.max_time.max(Some(max_time));
         if self.trigger != Trigger::AtOnce {
             self.closing.look_up_all(range(plan.first_row_from(keys.first), max_time));
+            self.closing.lookup.is_for_pass = true;
         }
     }
 

@@ -1,6 +1,7 @@
 //! Streams on the engine of a single node, without a socket.
 #![cfg(test)]
 
+mod closing;
 mod closing_model;
 mod final_windows;
 #[path = "../../../services/src/tests/fixture.rs"]
