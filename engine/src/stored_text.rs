@@ -1,8 +1,8 @@
 //! Keeps SQL and rule chains that the previous release cannot run out of the catalog, until the upgrade is finalized.
 
 use mnode::{ReloadSpec, RuleChange, StreamChange, TopicSpec, ViewSpec};
-use model::{ClusterLevel, NewerNames, Result, SqlDialect};
-use query::topic::TopicDefinition;
+use model::{ClusterLevel, Feature, NewerNames, Result, SqlDialect};
+use query::topic::{TopicDefinition, calls_time_bucket};
 use routing::MetadataChange;
 
 /// Refuses a change that stores one of `names` too early.
@@ -12,14 +12,23 @@ pub(crate) fn check(names: &NewerNames, level: ClusterLevel, change: &MetadataCh
         MetadataChange::CreateTopic(TopicSpec { definition, .. })
         | MetadataChange::ReloadTopic(ReloadSpec { definition, .. }) => {
             let Ok(topic) = serde_json::from_str::<TopicDefinition>(definition) else { return Ok(()) };
+            if topic.has_local_days {
+                level.require(Feature::LocalDays)?;
+            }
             let query = topic.alert.as_ref().and_then(|alert| alert.query.as_ref());
             names.check_sql(level, query.map_or(&topic.sql, |query| &query.sql), topic.dialect)
         }
         MetadataChange::CreateView(ViewSpec { definition, .. }) => {
+            if calls_time_bucket(&definition.sql, definition.dialect) {
+                level.require(Feature::LocalDays)?;
+            }
             names.check_sql(level, &definition.sql, definition.dialect)
         }
         MetadataChange::Stream(StreamChange::Create { stream, .. }) => {
             names.check_sql(level, &stream.sql, SqlDialect::Tdengine)
+        }
+        MetadataChange::ReplaceStream(replacement) => {
+            names.check_sql(level, &replacement.0.sql, SqlDialect::Tdengine)
         }
         MetadataChange::Rules(RuleChange::SaveChains { chains, .. }) => {
             chains.iter().try_for_each(|chain| names.check_chain(level, chain))

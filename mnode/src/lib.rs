@@ -54,8 +54,9 @@ pub use state::{
     MqttSession, MqttSessionBatch, MqttSessionChange, MqttSessionId, MqttSessionKey, MqttSessionOutcome,
     MqttSessions, MqttSubscribe, MqttSubscription, Owner, Pending, Place, Placement, Privileges, QueueChange,
     ROOT, RaisedDatabase, Rebalance, RemovalReason, ReportedOffset, RestoreChanges, RootChain, RuleChange,
-    SavedCopies, SavedCopy, Settled, Stables, StreamChange, SweepToken, TableGrantAction, TableGrantChange,
-    Token, TokenOptions, TokenSpec, Undo, User, View, ViewDefinition, ViewSource, ViewSpec, settings,
+    SavedCopies, SavedCopy, Settled, Stables, StreamChange, StreamReplacement, SweepToken, TableGrantAction,
+    TableGrantChange, Token, TokenOptions, TokenSpec, Undo, User, View, ViewDefinition, ViewSource, ViewSpec,
+    settings,
 };
 pub use vnode_control::{
     FinalState, GroupStart, IdleGroup, OwnerChange, StableDdl, TopicDdl, TopicInfo, VnodeControl,

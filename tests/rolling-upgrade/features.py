@@ -8,6 +8,7 @@ import time
 from hashlib import sha256
 from urllib.parse import urlencode
 
+from nodes import NEW, SqlError
 from waiting import eventually, note, wait_until
 
 FEATURES = []
@@ -120,6 +121,15 @@ def materialized_view(cluster, node):
         for other in cluster.nodes:
             assert other.sql("SELECT total FROM viewed.hours ORDER BY total") == [{"total": 1}, {"total": 2}]
 
+    eventually(check)
+    changed = select.replace("SUM", "MAX(v) AS most, SUM")
+    try:
+        node.sql(f"CREATE OR REPLACE MATERIALIZED VIEW viewed.hours AS {changed}")
+    except SqlError as refusal:
+        assert refusal.code in (0x0100, 0x6F35) and set(cluster.formats()) != {NEW.level}
+        assert "most" not in [row["field"] for row in node.sql("DESCRIBE viewed.hours")]
+    else:
+        assert node.sql("SELECT most FROM viewed.hours ORDER BY most") == [{"most": 1}, {"most": 2}]
     eventually(check)
     node.sql("DROP DATABASE viewed")
 

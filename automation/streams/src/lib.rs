@@ -4,7 +4,8 @@
 //!
 //! A module imports only those that are listed after it:
 //!
-//! 1. `statement`, `views`, `create`, `stored_rows`, `trim`, `table`, `service`: the statements, `ins_streams` and the metrics.
+//! 1. `statement`, `views`, `replace`, `create`, `retag_note`, `stored_rows`, `trim`, `table`, `service`: the statements,
+//!    `ins_streams` and the metrics.
 //! 2. `runner`: reads the changes of each stream's source on the mnode's leader.
 //! 3. `compute`: turns those changes into rows of the target.
 //! 4. `horizon_store`: stores which results are final.
@@ -13,6 +14,8 @@
 mod compute;
 mod create;
 mod horizon_store;
+mod replace;
+mod retag_note;
 mod runner;
 mod service;
 mod source_keep;

@@ -32,6 +32,11 @@ impl Streams {
         let (name, waits) = (view.name.clone(), view.waits);
         let database = cx.database_of(&name)?.to_owned();
         self.engine.require_write(session, &database).map_err(|error| error.or_at(name.at.0))?;
+        if view.or_replace
+            && let Ok(old) = self.view(session, cx, &name)
+        {
+            return Box::pin(self.replace_view(session, cx, view, old)).await;
+        }
         // DROP MATERIALIZED VIEW drops the target, so a view must not take over a table.
         if self.engine.find(&database, &name.name).await?.is_some() {
             if view.if_not_exists {
@@ -42,8 +47,18 @@ impl Streams {
         let source = view.query.source();
         let relations = self.engine.relations(session, cx, &source, Purpose::Read).await?;
         let planner = self.engine.plan_session(session, cx);
-        let translate = async move { translate_view(&view, &database, &relations, &planner) };
-        let ViewStream { create, zone, plan } = self.engine.on_query_thread(translate).await?;
+        let streams = Vec::from_iter(self.engine.metadata().streams().cloned());
+        let translate = async move {
+            let translated = translate_view(&view, &database, &relations, &planner)?;
+            if let Some(writer) =
+                streams.iter().find(|stream| Some(stream.target_uid) == translated.source_relation)
+            {
+                let checked = translated.check_source_windows(writer, planner.now_ns);
+                checked.map_err(|error| error.with_place(view.query_at.0))?;
+            }
+            Ok(translated)
+        };
+        let ViewStream { create, zone, plan, .. } = self.engine.on_query_thread(translate).await?;
 
         let own_cx =
             StatementContext { zone, dialect: SqlDialect::Tdengine, is_postgres: false, ..cx.clone() };

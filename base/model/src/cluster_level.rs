@@ -29,6 +29,9 @@ pub enum Feature {
     /// The text of a view or an alert has CLOSED LEFT.
     ClosedLeft,
 
+    /// In a new view, topic or alert, the days of `time_bucket` follow the time zone.
+    LocalDays,
+
     /// The mnode lists the copies that transaction blocks have saved.
     SavedCopies,
 
@@ -37,6 +40,9 @@ pub enum Feature {
 
     /// A backup's listing names the server's time zone.
     BackupZone,
+
+    /// A stream gets another statement.
+    ReplaceStream,
 }
 
 impl Feature {
@@ -47,9 +53,11 @@ impl Feature {
             Self::NewerNames => (13, "a new function or rule node"),
             Self::DeferredSync => (13, "an answer before the fsync"),
             Self::ClosedLeft => (13, "storing CLOSED LEFT"),
+            Self::LocalDays => (13, "storing a query with time_bucket"),
             Self::SavedCopies => (13, "finishing a rollback after a crash"),
             Self::RelationWaits => (13, "waiting for the changes of one table"),
             Self::BackupZone => (13, "the time zone in a backup"),
+            Self::ReplaceStream => (13, "replacing a materialized view"),
         }
     }
 }

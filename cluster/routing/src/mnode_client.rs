@@ -288,6 +288,8 @@ pub enum MetadataChange {
     Continuous(stored_types::Protobuf<mnode::ContinuousChange>),
     /// Changes the list of the copies that a transaction block has saved.
     SavedCopies(stored_types::Protobuf<mnode::CopiesChange>),
+    /// Gives the stream of a materialized view another statement.
+    ReplaceStream(stored_types::Protobuf<mnode::StreamReplacement>),
 }
 
 impl MetadataChange {
@@ -310,6 +312,12 @@ impl MetadataChange {
     #[must_use]
     pub const fn saved_copies(change: mnode::CopiesChange) -> Self {
         Self::SavedCopies(stored_types::Protobuf(change))
+    }
+
+    /// CREATE OR REPLACE MATERIALIZED VIEW of a view that exists.
+    #[must_use]
+    pub const fn replace_stream(replacement: mnode::StreamReplacement) -> Self {
+        Self::ReplaceStream(stored_types::Protobuf(replacement))
     }
 
     /// The form in which another node gets all of the change.

@@ -5,7 +5,7 @@ use model::stream::{Stream, StreamId, StreamProgress};
 use model::{Result, truncate};
 
 use super::Mnode;
-use crate::state::{Command, StreamChange};
+use crate::state::{Command, StreamChange, StreamReplacement};
 
 impl Mnode {
     /// CREATE, DROP, PAUSE or RESUME STREAM. The caller checks the stream's query and fences its target.
@@ -15,6 +15,21 @@ impl Mnode {
     #[inline(never)]
     pub fn change_stream<'a>(&'a self, by: &'a str, change: StreamChange) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.submit(Command::Stream { by: by.into(), change }).await.map(drop) })
+    }
+
+    /// Gives a stream another statement, which the caller has checked.
+    ///
+    /// # Errors
+    /// 0x0303; 0x03F1 unknown; or if another statement has replaced it first.
+    #[inline(never)]
+    pub fn replace_stream<'a>(
+        &'a self,
+        by: &'a str,
+        replacement: StreamReplacement,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(
+            async move { self.submit(Command::ReplaceStream { by: by.into(), replacement }).await.map(drop) },
+        )
     }
 
     /// All streams with their latest checkpoints, in name order.

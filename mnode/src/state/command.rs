@@ -21,7 +21,7 @@ use super::kafka_generations::KafkaGeneration;
 use super::mqtt::MqttChange;
 use super::mqtt_sessions::MqttSessionBatch;
 use super::rules::RuleChange;
-use super::streams::StreamChange;
+use super::streams::{StreamChange, StreamReplacement};
 use super::sweep_token::SweepToken;
 use super::table_grants::TableGrantChange;
 use super::tokens::{TokenOptions, TokenSpec};
@@ -138,6 +138,8 @@ pub enum Command {
     DropView { by: String, database: String, name: String, if_exists: bool },
     /// CREATE, DROP, PAUSE or RESUME STREAM
     Stream { by: String, change: StreamChange },
+    /// CREATE OR REPLACE MATERIALIZED VIEW of a view that exists.
+    ReplaceStream { by: String, replacement: StreamReplacement },
     /// Raises a stream's epoch by one, if it is still `from_epoch`.
     ClaimStream { id: StreamId, from_epoch: u64 },
     /// Stores a stream's progress, if its epoch is still `epoch`.

@@ -95,7 +95,7 @@ pub use saved_copies::{
     BlockCopies, CopiesAction, CopiesChange, DeletedRange, DroppedTable, SavedCopies, SavedCopy, Undo,
 };
 pub use stable_map::Stables;
-pub use streams::StreamChange;
+pub use streams::{StreamChange, StreamReplacement};
 pub use sweep_token::SweepToken;
 pub use table_grants::{TableGrantAction, TableGrantChange};
 pub use tokens::{Token, TokenOptions, TokenSpec};
@@ -344,6 +344,7 @@ impl MnodeState {
                 self.check_drop_view(by, database, name, *if_exists)
             }
             Command::Stream { by, change } => self.check_stream(by, change),
+            Command::ReplaceStream { by, replacement } => self.check_replace_stream(by, replacement),
             Command::Continuous { by, change } => self.check_continuous(by, change),
             Command::SavedCopies(change) => self.check_saved_copies(change),
             Command::ClaimStream { id, from_epoch: epoch } | Command::CheckpointStream { id, epoch, .. } => {
@@ -436,6 +437,7 @@ impl MnodeState {
             Command::CreateView { by, spec } => self.apply_create_view(by, spec, time_ns),
             Command::DropView { database, name, .. } => self.apply_drop_view(database, name),
             Command::Stream { by, change } => self.apply_stream(by, change, time_ns),
+            Command::ReplaceStream { replacement, .. } => self.apply_replace_stream(replacement),
             Command::Continuous { by, change } => self.apply_continuous(by, change, time_ns),
             Command::StoreContinuousStatuses { statuses } => self.apply_continuous_statuses(statuses),
             Command::SavedCopies(change) => self.apply_saved_copies(change),

@@ -35,7 +35,9 @@ pub use counters::CounterSeries;
 pub use ranges::{Cover, Reach, Segment};
 pub use table_group::TableGroup;
 pub use value::value_at;
-pub use view::{ViewStream, translate_view, view_statement, view_stream_name};
+pub use view::{
+    Replacement, ViewStream, translate_replacement, translate_view, view_statement, view_stream_name,
+};
 
 use std::ops::Deref;
 

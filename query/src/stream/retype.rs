@@ -45,6 +45,6 @@ impl StreamPlan {
 }
 
 /// Whether a column keeps the results of a type. Text that is too long is reported by the stream.
-fn holds(column: DataType, result: DataType) -> bool {
+pub(super) fn holds(column: DataType, result: DataType) -> bool {
     result == column || result.converts_to(column) || (column.is_string() && result.is_string())
 }

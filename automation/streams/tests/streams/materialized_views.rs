@@ -13,6 +13,10 @@ const TOTALS: &str = "SELECT wh FROM daily WHERE wh > 0 ORDER BY ts";
 /// 2025-10-25 00:00 in Berlin. The next day has 25 hours.
 const START_MS: i64 = 1_761_343_200_000;
 
+fn replacing(create: &str) -> String {
+    create.replace("CREATE", "CREATE OR REPLACE")
+}
+
 impl Fixture {
     /// Writes the readings of a meter that uses 1,000 an hour.
     async fn write_meter(&self, hours: std::ops::RangeInclusive<i64>) {
@@ -60,14 +64,119 @@ async fn results_that_have_outlived_their_rows_survive_a_drop_and_a_change() {
     f.sql("ALTER STABLE s KEEP 30d").await;
     assert_eq!(f.code_of("DROP MATERIALIZED VIEW hourly").await, Code::InvalidOperation);
 
-    let [[_, text]] = &f.rows(&f.root, "SHOW CREATE STREAM hourly", [0, 1]).await.unwrap()[..] else {
-        panic!()
-    };
-    f.sql("DROP STREAM hourly").await;
-    f.sql(text).await;
-    f.sql("REFRESH MATERIALIZED VIEW hourly").await;
+    f.sql(&replacing(HOURLY).replace("increase(v)", "max(v) AS most, increase(v)")).await;
     assert_eq!(f.sql("SELECT wh FROM hourly WHERE wh > 0").await, ["1000"; 3]);
     supervisor.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_view_matches_columns_by_name_and_keeps_its_readers() {
+    let f = Fixture::new().await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.write_meter(0..=3).await;
+    f.sql(&replacing(HOURLY)).await;
+    f.sql(DAILY).await;
+    f.sql("CREATE TOPIC hours AS STABLE hourly").await;
+    f.sql("GRANT READ ON d.hourly TO u").await;
+    let children = f.sql("SELECT TAGS tbname FROM hourly").await;
+
+    // The keys are in another order, and the new column comes first.
+    let query = "SELECT time_bucket('1 hour', ts) AS ts, max(v) AS most, CAST(increase(v) * 2 AS BIGINT) AS wh, k \
+        FROM s GROUP BY tbname, k, 1";
+    f.sql(&format!("CREATE OR REPLACE MATERIALIZED VIEW hourly AS {query}")).await;
+    assert_eq!(f.sql("SELECT wh FROM hourly WHERE wh > 0").await, ["2000"; 3]);
+    assert_eq!(f.sql("SELECT TAGS tbname FROM hourly").await, children);
+    supervisor.stop().await;
+
+    // The stored text has the same columns after a restart.
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.write_meter(4..=4).await;
+    f.sql("REFRESH MATERIALIZED VIEW daily").await;
+    assert_eq!(f.sql(TOTALS).await, ["8000"]);
+    let user = log_in(&f.engine, "u", PASSWORD).await;
+    let most = f.try_sql(&user, "SELECT most FROM hourly WHERE wh > 0 ORDER BY ts").await.unwrap();
+    assert_eq!(most, ["1000", "2000", "3000", "4000"]);
+    supervisor.stop().await;
+}
+
+#[tokio::test]
+async fn a_replaced_view_keeps_its_zone_and_refuses_other_rows() {
+    let f = Fixture::new().await;
+    f.sql("CREATE STABLE other (ts TIMESTAMP, v INT) TAGS (k INT)").await;
+    let view = |options: &str, query: &str| {
+        format!(
+            "CREATE OR REPLACE MATERIALIZED VIEW days {options} AS SELECT _wstart AS ts, {query} WITH NO DATA"
+        )
+    };
+    let query = "sum(v) AS total FROM s PARTITION BY k INTERVAL(1d)";
+    f.sql(&view("WITH (time_zone = 'Europe/Berlin')", query)).await;
+    let shown = f.rows(&f.root, "SHOW CREATE STREAM days", [1, 2]).await.unwrap();
+
+    let query = format!("count(*) AS n, {query}");
+    for (options, query, part) in [
+        ("WITH (time_zone = 'UTC')", query.clone(), "the time zone"),
+        ("WITH (closed = 'right')", query.clone(), "the closed side"),
+        ("", query.replace("1d", "2d"), "the windows"),
+        ("", query.replace("1d", "24h"), "the windows"),
+        ("", query.replace("1d", "1d, 6h"), "the windows"),
+        ("", query.replace("BY k", "BY k, tbname"), "the keys"),
+        ("", query.replace("BY k", "BY k + 1 AS k"), "the keys"),
+        ("", query.replace("BY k", "BY k AS j"), "the keys"),
+        ("", query.replace("FROM s", "FROM other"), "the source"),
+        ("", query.replace("total", "renamed"), "drop the column total"),
+        ("", query.replace("sum", "avg"), "total is BIGINT"),
+    ] {
+        let error = f.try_sql(&f.root, &view(options, &query)).await.unwrap_err();
+        assert!(error.to_string().contains(part), "{options} {query}: {error}");
+    }
+    assert_eq!(f.rows(&f.root, "SHOW CREATE STREAM days", [1, 2]).await.unwrap(), shown);
+    assert_eq!(f.sql("DESCRIBE days").await, ["ts", "total", "k"]);
+
+    // A crash after the first step leaves a column, which is no obstacle.
+    f.sql("ALTER STABLE days ADD COLUMN spare INT").await;
+    f.sql("ALTER STABLE days ADD COLUMN n BIGINT").await;
+    f.sql(&view("", &query.replace("sum(v)", "NULL"))).await;
+    assert_eq!(f.column(&f.root, "SHOW CREATE STREAM days", 2).await.unwrap(), ["Europe/Berlin"]);
+    assert_eq!(f.sql("DESCRIBE days").await, ["ts", "total", "spare", "n", "k"]);
+
+    // Only its owner replaces a view, and no table is taken over.
+    f.sql("GRANT ALL ON d.* TO u").await;
+    let user = log_in(&f.engine, "u", PASSWORD).await;
+    assert_eq!(f.try_sql(&user, &view("", &query)).await.unwrap_err().code(), Code::TableExists);
+    assert_eq!(f.code_of(&view("", &query).replace("days", "other")).await, Code::TableExists);
+}
+
+#[tokio::test]
+async fn windows_that_cut_through_those_of_the_source_are_refused() {
+    let f = Fixture::new().await;
+    let view = |name: &str, source: &str, (window, zone): (&str, &str)| {
+        format!(
+            "CREATE MATERIALIZED VIEW {name} WITH (time_zone = '{zone}') AS SELECT _wstart AS ts, SUM(v) AS v \
+             FROM {source} INTERVAL({window}) WITH NO DATA"
+        )
+    };
+    let (berlin, kolkata) = ("Europe/Berlin", "Asia/Kolkata");
+    let cases = [
+        (("1d", berlin), ("1w", berlin), true),
+        (("1d", berlin), ("1n", berlin), true),
+        (("1h", kolkata), ("1d", berlin), true),
+        (("15m", "UTC"), ("1d", kolkata), true),
+        (("1n", berlin), ("1y", berlin), true),
+        (("1h) SLIDING(10m", "UTC"), ("1d", "UTC"), true),
+        (("1d", berlin), ("1w", "UTC"), false),
+        (("1d", "Europe/London"), ("1n", "UTC"), false),
+        (("1h", "UTC"), ("1d", kolkata), false),
+        (("1w", "UTC"), ("1n", "UTC"), false),
+        (("1d", "UTC"), ("1h", "UTC"), false),
+        (("1h", "UTC"), ("2h) SLIDING(30m", "UTC"), false),
+    ];
+    for (index, (inner, outer, fits)) in cases.into_iter().enumerate() {
+        let source = format!("inner_{index}");
+        f.sql(&view(&source, "s", inner)).await;
+        let created = f.try_sql(&f.root, &view(&format!("outer_{index}"), &source, outer)).await;
+        let expected = (!fits).then_some(Code::InvalidStreamQuery);
+        assert_eq!(created.err().map(|error| error.code()), expected, "{outer:?} over {inner:?}");
+    }
 }
 
 #[tokio::test]

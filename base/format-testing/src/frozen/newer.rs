@@ -15,6 +15,8 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("End::mixture", Some(Feature::NewerNames)),
     ("Open::UnsyncedWrites", Some(Feature::DeferredSync)),
     ("MetadataChange::SavedCopies", Some(Feature::SavedCopies)),
+    ("TopicDefinition::has_local_days", Some(Feature::LocalDays)),
+    ("MetadataChange::ReplaceStream", Some(Feature::ReplaceStream)),
     ("Listing::zone", Some(Feature::BackupZone)),
 ];
 

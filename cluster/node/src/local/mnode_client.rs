@@ -104,6 +104,7 @@ impl MnodeClient for LocalMnode {
                 Change::Document(change) => mnode.change_document(by, change).await,
                 Change::Continuous(change) => mnode.change_continuous(by, change.0).await,
                 Change::SavedCopies(change) => mnode.change_saved_copies(change.0).await,
+                Change::ReplaceStream(replacement) => mnode.replace_stream(by, replacement.0).await,
             }
         })
     }

@@ -1,7 +1,7 @@
 //! Maps commands and snapshots to `base/stored-types/proto/mnode.proto`.
 
 use stored_types::pb::mnode as pb;
-use stored_types::{enumeration, message, oneof};
+use stored_types::{HasMessage, enumeration, message, oneof};
 
 use crate::{rebalance, spec, state, vnode_control};
 
@@ -45,7 +45,7 @@ message!(state::changes::Change = pb::Change { random, attempt, version, is_appl
 message!(state::ChangeId = pb::ChangeId { random, after, attempt });
 message!(state::Identified = pb::Identified { id, command });
 message!(state::Database = pb::Database { info, creator, stables, views, first_exact_stable, retagged });
-message!(state::View = pb::View { definition, creator, create_time_ns });
+message!(state::View = pb::View { definition, creator, create_time_ns, has_local_days });
 message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
 message!(state::ViewSource = pb::ViewSource { database, name });
 message!(state::ViewSpec = pb::ViewSpec { database, name, or_replace, definition });
@@ -104,7 +104,12 @@ oneof!(state::Command = pb::Command in command {
     Continuous { by, change },
     StoreContinuousStatuses { statuses },
     SavedCopies(value),
+    ReplaceStream { by, replacement },
 });
+message!(state::StreamReplacement = pb::StreamReplacement { id, old_sql, sql, source_columns });
+impl HasMessage for state::StreamReplacement {
+    type Message = pb::StreamReplacement;
+}
 message!(state::streams::Streams = pb::Streams { last_id, by_name } or default);
 oneof!(state::StreamChange = pb::StreamChange in stream_change {
     Create { stream, if_not_exists },

@@ -1,6 +1,7 @@
 //! Streams: their definitions, epochs and checkpoints. The mnode stores a stream's statement and does not parse it.
 
 mod guards;
+mod replace;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
 use crate::spec::Access;
+
+pub use replace::StreamReplacement;
 
 /// Streams in a cluster.
 const STREAMS_MAX: usize = 256;

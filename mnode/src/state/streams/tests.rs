@@ -94,6 +94,28 @@ fn cycles_and_second_writers_are_refused() {
 }
 
 #[test]
+fn a_replaced_stream_keeps_its_offsets_and_fences_its_old_query() {
+    let state = &mut with_tables(2);
+    create(state, 0, 1).unwrap();
+    let id = state.streams().next().unwrap().id;
+    run(state, checkpoint(id, 0, 7)).unwrap();
+    let replace = |by: &str, sql: &str| {
+        let source_columns = vec!["g".into()];
+        let replacement = StreamReplacement { id, old_sql: "sql".into(), sql: sql.into(), source_columns };
+        Command::ReplaceStream { by: by.into(), replacement }
+    };
+    assert_eq!(run(state, replace("other", "new")), Err(Code::NoPrivilege));
+    run(state, replace(ROOT, "new")).unwrap();
+    assert_eq!(run(state, replace(ROOT, "concurrent")), Err(Code::InvalidOperation));
+    assert_eq!(run(state, checkpoint(id, 0, 8)), Err(Code::StreamFenced));
+
+    let stream = state.streams().next().unwrap();
+    assert_eq!((stream.sql.as_str(), stream.source_columns.concat().as_str()), ("new", "g"));
+    assert_eq!(stream.progress.offsets[&VgroupId(2)], Version(7));
+    assert_eq!(stream.progress.backfill, Some(Backfill::default()));
+}
+
+#[test]
 fn a_table_that_was_dropped_during_create_is_noticed() {
     for (name, code) in [("t0", Code::TableNotExist), ("t1", Code::StableNotExist)] {
         let state = &mut with_tables(2);

@@ -7,7 +7,9 @@ use super::{At, Expr, ObjectName, Query, Select, SetExpr, TableRef, Window};
 /// CREATE MATERIALIZED VIEW
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateMaterializedView {
-    /// IF NOT EXISTS
+    /// OR REPLACE
+    pub or_replace: bool,
+    /// IF NOT EXISTS. Never together with `or_replace`.
     pub if_not_exists: bool,
     /// The view, which is the target of its stream.
     pub name: ObjectName,

@@ -26,8 +26,9 @@ struct Options {
 impl Parser<'_> {
     /// A statement on a materialized view, if one begins here.
     pub(super) fn materialized_view_statement(&mut self) -> Result<Option<StreamStatement>> {
-        let statement = if self.take_words(&["CREATE", "MATERIALIZED", "VIEW"]) {
-            StreamStatement::CreateView(Box::new(self.create_materialized_view()?))
+        let or_replace = self.take_words(&["CREATE", "OR", "REPLACE", "MATERIALIZED", "VIEW"]);
+        let statement = if or_replace || self.take_words(&["CREATE", "MATERIALIZED", "VIEW"]) {
+            StreamStatement::CreateView(Box::new(self.create_materialized_view(or_replace)?))
         } else if self.take_words(&["REFRESH", "MATERIALIZED", "VIEW"]) {
             // Alone, the word is the view's name.
             if matches!(self.peek_at(1).kind, TokenKind::Word | TokenKind::Quoted) {
@@ -47,7 +48,10 @@ impl Parser<'_> {
         Ok(Some(statement))
     }
 
-    fn create_materialized_view(&mut self) -> Result<CreateMaterializedView> {
+    fn create_materialized_view(&mut self, or_replace: bool) -> Result<CreateMaterializedView> {
+        if or_replace && self.at_word("IF") {
+            return Err(self.unexpected().hint("write either OR REPLACE or IF NOT EXISTS"));
+        }
         let if_not_exists = self.if_not_exists()?;
         let name = self.object_name(NameKind::Table)?;
         if self.at(TokenKind::LeftParen) {
@@ -66,6 +70,7 @@ impl Parser<'_> {
         let query = self.view_query()?;
         let Options { closes_right, zone } = options;
         Ok(CreateMaterializedView {
+            or_replace,
             if_not_exists,
             name,
             closes_right,

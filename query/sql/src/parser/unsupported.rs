@@ -31,9 +31,8 @@ const BY_ITSELF: &str = "it ends by itself; KILL QUERY and KILL COMPACT are supp
 /// The first words, the name in the error, and the remedy. A form comes before any that is a prefix of it.
 #[rustfmt::skip]
 const STATEMENTS: &[(&[&str], &str, &str)] = &[
-    (&["CREATE", "OR", "REPLACE", "MATERIALIZED"], "CREATE OR REPLACE MATERIALIZED VIEW", "to keep its results, run DROP STREAM, and then the changed text of SHOW CREATE STREAM"),
     (&["SHOW", "MATERIALIZED"], "SHOW MATERIALIZED VIEWS", "SHOW STREAMS lists each one as database.name"),
-    (&["ALTER", "MATERIALIZED"], "ALTER MATERIALIZED VIEW", "ALTER STABLE sets its KEEP; for another query, create a new view"),
+    (&["ALTER", "MATERIALIZED"], "ALTER MATERIALIZED VIEW", "ALTER STABLE sets its KEEP; for another query, use CREATE OR REPLACE MATERIALIZED VIEW"),
     (&["CREATE", "OR", "REPLACE", "FUNCTION"], "CREATE FUNCTION", NO_FUNCTIONS),
     (&["CREATE", "OR", "REPLACE", "AGGREGATE"], "CREATE FUNCTION", NO_FUNCTIONS),
     (&["CREATE", "FUNCTION"], "CREATE FUNCTION", NO_FUNCTIONS),

@@ -2,10 +2,13 @@
 //!
 //! The stream is named `database.view` after its target, and that name tells it from other streams. `standard` first
 //! rewrites a query in standard SQL in the dialect, with `expression` and `term`. `bucket` turns `time_bucket` into an
-//! INTERVAL, and `statement` writes the stream's text.
+//! INTERVAL, and `statement` writes the stream's text. `replace` compares it with the view that it replaces, and `grids`
+//! with the view that it reads.
 
 mod bucket;
 mod expression;
+mod grids;
+mod replace;
 mod standard;
 mod statement;
 mod term;
@@ -16,7 +19,7 @@ use compute::function::counter::{is_counter, shifts_times};
 use compute::session::Session;
 use compute::source::Relations;
 use model::stream::Stream;
-use model::{Code, DataType, Error, Result, Value, Zone, quote_text};
+use model::{Code, DataType, Error, Result, TableUid, Value, Zone, quote_text};
 use sql::ast::{
     CreateMaterializedView, CreateStream, Expr, ObjectName, SetExpr, ViewQuery, ViewSelect, ViewTerm, Window,
     WindowDuration, any,
@@ -32,6 +35,8 @@ use crate::plan::plan;
 use bucket::Bucket;
 use statement::{Key, Rollup};
 
+pub use replace::{Replacement, translate_replacement};
+
 const COUNTER_EVENT: &str = "counter_event";
 const ONE_WINDOW: &str = "group by one time_bucket, as in SELECT time_bucket('1 hour', ts) AS ts, .. GROUP BY 1; \
     the name of a source column in GROUP BY means that column";
@@ -45,6 +50,8 @@ pub struct ViewStream {
     pub zone: Zone,
     /// Its analyzed query.
     pub plan: StreamPlan,
+    /// The super or normal table whose changes it reads.
+    pub source_relation: Option<TableUid>,
 }
 
 /// The name of the stream that maintains the view `name`.
@@ -64,10 +71,7 @@ pub fn translate_view(
     session: &Session,
 ) -> Result<ViewStream> {
     let session = Session { zone: view.zone.unwrap_or(session.zone), ..session.clone() };
-    let select = match &view.query {
-        ViewQuery::Dialect(select) => Ok(ViewSelect::clone(select)),
-        ViewQuery::Standard(query) => standard::select(query, relations, &session),
-    };
+    let select = dialect_select(view, relations, &session);
     let translated = select.and_then(|select| translate(view, &select, database, relations, &session));
     translated.map_err(|error| error.or_at(view.query_at.0))
 }
@@ -91,6 +95,17 @@ pub fn view_statement(stream: &Stream) -> Result<String> {
         quote_text(&stream.zone),
         query.ok_or_else(|| Error::internal("a stream has no SELECT"))?
     ))
+}
+
+fn dialect_select(
+    view: &CreateMaterializedView,
+    relations: &Relations,
+    session: &Session,
+) -> Result<ViewSelect> {
+    match &view.query {
+        ViewQuery::Dialect(select) => Ok(ViewSelect::clone(select)),
+        ViewQuery::Standard(query) => standard::select(query, relations, session),
+    }
 }
 
 fn translate(
@@ -147,11 +162,11 @@ fn translate(
     if zone != session.zone
         && (view.zone.is_some() || (is_dialect && reads_zone(&create, &qualified, session, zone)))
     {
-        let hint = "without a zone, the days of time_bucket are those of UTC; give time_bucket the zone of the session \
-            or of time_zone, or write times with an offset";
+        let hint = "write time_bucket('1 day', ts) without a zone and use the option time_zone, or write times with an offset";
         return Err(refused("one time zone for time_bucket and another for the rest of the query", hint));
     }
-    Ok(ViewStream { create, zone, plan })
+    let source_relation = relation.uids().map(|(uid, _)| uid);
+    Ok(ViewStream { create, zone, plan, source_relation })
 }
 
 /// Replaces a position or an alias of the select list with that item. A column of the source comes before an alias.

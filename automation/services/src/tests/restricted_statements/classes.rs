@@ -304,7 +304,8 @@ classes! {
         - Stream::Pause { .. } => Refused ["PAUSE STREAM secret_stream"];
         - Stream::Resume { .. } => Refused ["RESUME STREAM secret_stream"];
         - Stream::CreateView(_) => Refused [
-            "CREATE MATERIALIZED VIEW fresh AS SELECT time_bucket('1 hour', ts) AS ts, sum(v) AS total FROM m GROUP BY 1"
+            "CREATE MATERIALIZED VIEW fresh AS SELECT time_bucket('1 hour', ts) AS ts, sum(v) AS total FROM m GROUP BY 1",
+            "CREATE OR REPLACE MATERIALIZED VIEW secret_hourly AS SELECT _wstart, max(v) AS total FROM m INTERVAL(1h)"
         ];
         - Stream::RefreshView { .. } => Refused ["REFRESH MATERIALIZED VIEW secret_hourly"];
         - Stream::DropView { .. } => Refused ["DROP MATERIALIZED VIEW secret_hourly"];

@@ -35,6 +35,24 @@ async fn each_counter_has_its_own_readings_whatever_its_type() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_view_keeps_its_final_results_and_readings() {
+    let m = Meters::new().await;
+    let view = |values: &str| {
+        format!(
+            "CREATE OR REPLACE MATERIALIZED VIEW r AS SELECT _wstart AS w, {values} FROM raw.m {DAILY} WITH NO DATA"
+        )
+    };
+    m.f.sql(&view("INCREASE(v) AS total")).await;
+    m.write("a", &[(-9, 5, 100), (-9, 6, 110), (-2, 6, 150)]).await;
+    m.expire("STABLE raw.m", -5).await;
+    assert_eq!(m.run().await, "1:10 1:40");
+
+    m.f.sql(&view("MAX(v) AS most, CAST(2 * INCREASE(v) AS BIGINT) AS total")).await;
+    assert_eq!(m.run().await, "1:10 1:80");
+    assert_eq!(m.f.sql("SELECT most FROM r ORDER BY w").await, ["", "150"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_table_and_a_window_that_is_closed_right_have_readings() {
     let m = Meters::new().await;
     m.write("a", &[(-9, 6, 100), (-5, 0, 110), (-2, 6, 150)]).await;

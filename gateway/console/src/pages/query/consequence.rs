@@ -293,10 +293,15 @@ fn of_stream(statement: &StreamStatement) -> Option<String> {
         StreamStatement::DropView { name, .. } => {
             Some(format!("Drop the materialized view {name} with all its results."))
         }
+        StreamStatement::CreateView(view) => view.or_replace.then(|| {
+            format!(
+                "Replace the query of the materialized view {}, if it exists, and recompute its results.",
+                view.name
+            )
+        }),
         StreamStatement::Create(_)
         | StreamStatement::Pause { .. }
         | StreamStatement::Resume { .. }
-        | StreamStatement::CreateView(_)
         | StreamStatement::RefreshView { .. } => None,
     }
 }

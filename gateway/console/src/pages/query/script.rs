@@ -216,6 +216,7 @@ mod tests {
             "ALTER DATABASE d BUFFER 64 KEEP 30",
             "ALTER STABLE s KEEP 30",
             "CREATE OR REPLACE VIEW v AS SELECT 1",
+            "CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT COUNT(*) AS n FROM t INTERVAL(1h)",
             "DROP CONSUMER GROUP g ON t",
             "DROP STREAM s",
             "DROP INTEGRATION i",

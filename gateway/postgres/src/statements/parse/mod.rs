@@ -139,10 +139,10 @@ impl Statement {
 
 impl Verb {
     fn new(mut words: String, mut rest: Tokens<'_>) -> Self {
+        rest.take("OR REPLACE");
         if matches!(words.as_str(), "CREATE" | "REFRESH" | "DROP") && rest.take("MATERIALIZED VIEW") {
             words.push_str(" MATERIALIZED VIEW");
         } else if matches!(words.as_str(), "CREATE" | "ALTER" | "DROP") {
-            rest.take("OR REPLACE");
             words.extend([" ", &rest.peek().to_ascii_uppercase()]);
         }
         let reads = [

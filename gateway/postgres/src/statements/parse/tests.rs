@@ -19,6 +19,7 @@ fn other_statements_are_passed_on_with_their_tags() {
         ("create stable s (ts timestamp) tags (t int)", "CREATE STABLE", true),
         ("CREATE OR REPLACE VIEW v AS SELECT 1", "CREATE VIEW", true),
         ("drop /* c */ database d", "DROP DATABASE", true),
+        ("create or replace materialized view v as select 1", "CREATE MATERIALIZED VIEW", true),
         ("refresh materialized view v", "REFRESH MATERIALIZED VIEW", true),
         ("START STREAM s", "START", true),
         ("GRANT READ ON d TO u", "GRANT", true),
