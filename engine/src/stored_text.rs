@@ -48,6 +48,19 @@ mod tests {
     const SQL: &str = "SELECT ts, total(v) FROM t";
 
     #[test]
+    fn a_view_with_time_bucket_waits_for_the_level() {
+        let sql = "SELECT time_bucket('1 day', ts) FROM t".to_owned();
+        let definition = ViewDefinition { sql, dialect: SqlDialect::Standard, sources: Vec::new() };
+        let view = ViewSpec { database: "d".to_owned(), name: "v".to_owned(), or_replace: false, definition };
+        let (names, change) = (NewerNames::default(), MetadataChange::CreateView(view));
+        assert_eq!(
+            check(&names, ClusterLevel::PREVIOUS, &change).unwrap_err().code(),
+            Code::UpgradeNotFinalized
+        );
+        check(&names, ClusterLevel::NEWEST, &change).unwrap();
+    }
+
+    #[test]
     fn topics_and_views_with_a_newer_function_wait_for_the_level() {
         let names = NewerNames { standard_functions: &["total"], ..NewerNames::default() };
         let topic = json!({

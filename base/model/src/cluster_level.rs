@@ -38,8 +38,14 @@ pub enum Feature {
     /// A stream waits only for the changes of its source, and its lag counts only those.
     RelationWaits,
 
+    /// A topic or an alert leaves out the series of other retention policies.
+    DefaultPolicy,
+
     /// A backup's listing names the server's time zone.
     BackupZone,
+
+    /// A new series takes a table that SQL or an import has made.
+    TakenTables,
 
     /// A stream gets another statement.
     ReplaceStream,
@@ -56,7 +62,9 @@ impl Feature {
             Self::LocalDays => (13, "storing a query with time_bucket"),
             Self::SavedCopies => (13, "finishing a rollback after a crash"),
             Self::RelationWaits => (13, "waiting for the changes of one table"),
+            Self::DefaultPolicy => (13, "a reader of the default retention policy"),
             Self::BackupZone => (13, "the time zone in a backup"),
+            Self::TakenTables => (13, "taking a table for a new series"),
             Self::ReplaceStream => (13, "replacing a materialized view"),
         }
     }

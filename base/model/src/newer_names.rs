@@ -11,7 +11,7 @@ use crate::sql_dialect::SqlDialect;
 pub const NEWER_NAMES: NewerNames = NewerNames {
     tdengine_functions: &[],
     standard_functions: &[],
-    plan_functions: &[],
+    plan_functions: &["local_time_bucket"],
     changed_functions: &["consumption", "counter_event", "increase", "rate"],
     script_functions: &[],
     node_types: &[],

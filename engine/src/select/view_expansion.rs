@@ -11,6 +11,7 @@ use query::source::{Relation, RelationKind, ResolvedView, error_in_view};
 
 use super::Purpose;
 use super::granted_sources::GrantedTables;
+use super::policies::Policies;
 use crate::engine::Engine;
 use crate::session::{Session, StatementContext};
 use crate::system::is_system;
@@ -123,14 +124,18 @@ impl Engine {
                 .enter(&full_name, &definition.sql, references)
                 .map_err(|error| error.or_at(name.at.0))?;
             let query = parse_query_in(&definition.sql, definition.dialect).map_err(in_view)?;
+            let query = query.with_stored_days(view.has_local_days);
             // `public` means what it meant to the view's creator.
             let is_postgres = definition.sources.iter().all(|source| source.database != ObjectName::PUBLIC);
             let inner = StatementContext { database: Some(database.name.clone()), is_postgres, ..cx.clone() };
-            let relations = self
+            let mut relations = self
                 .expand_relations(session, &inner, &query, Purpose::Read, expansion)
                 .await
                 .map_err(in_view)?;
             expansion.path.pop();
+            if view.reads_default_policy {
+                Policies::ByQuery.limit(&query, &mut relations);
+            }
             let kind = RelationKind::View(Arc::new(ResolvedView { name: full_name, query, relations }));
             Ok(Some(Relation { database: Arc::clone(database), kind, vnodes: Vec::new() }))
         }

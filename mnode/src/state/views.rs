@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Code, Error, Result, SqlDialect};
+use model::{Code, Error, Feature, Result, SqlDialect};
 use serde::{Deserialize, Serialize};
 
 use super::{Event, MnodeState};
@@ -20,6 +20,10 @@ pub struct View {
     pub creator: String,
     /// When it was created or last replaced.
     pub create_time_ns: i64,
+    /// Whether it reads the retention policies that its query would. A view from before level 13 reads all.
+    pub reads_default_policy: bool,
+    /// Whether the days of `time_bucket` follow the reader's zone. In a view from before level 13, they are those of UTC.
+    pub has_local_days: bool,
 }
 
 /// The query of a view.
@@ -83,8 +87,12 @@ impl MnodeState {
     pub(super) fn apply_create_view(&mut self, by: &str, spec: &ViewSpec, time_ns: i64) -> Vec<Event> {
         let Ok(database) = self.catalog.database(&spec.database) else { return Vec::new() };
         let id = database.info.id;
-        let view =
-            View { definition: spec.definition.clone(), creator: by.to_owned(), create_time_ns: time_ns };
+        let view = View {
+            definition: spec.definition.clone(),
+            creator: by.to_owned(),
+            create_time_ns: time_ns, reads_default_policy: self.has_default_policy_readers(),
+            has_local_days: self.level().has(Feature::LocalDays),
+        };
         self.catalog_mut().edit_database(id, |database| {
             database.views.insert(spec.name.clone(), Arc::new(view));
         });

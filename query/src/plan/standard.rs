@@ -112,7 +112,7 @@ pub(super) fn plan_standard(
     cx.has_standard.set(true);
     let session = cx.bind.session;
     let sources = source::resolve(cx, query, plan_named)?;
-    let times = time_types(&sources, session);
+    let times = time_types(query, &sources, session);
     let Analyzed { plan, sums } = logical_plan(query, &sources, session, times)?;
 
     let number = cx.unique();
@@ -145,10 +145,10 @@ pub(super) fn plan_standard(
     Ok(Planned { plan: build::project(plan, projection)?, columns, ordered: false })
 }
 
-fn time_types(sources: &[Source], session: &Session) -> TimeTypes {
+fn time_types(query: &StandardQuery, sources: &[Source], session: &Session) -> TimeTypes {
     let precisions = sources.iter().filter_map(|source| source.precision);
     let precision = precisions.min_by_key(|precision| precision.ns_per_tick()).unwrap_or(session.precision);
-    TimeTypes { zone: session.zone, precision }
+    TimeTypes::new(query, session.zone, precision)
 }
 
 /// A plan with its types coerced, and what it no longer shows.

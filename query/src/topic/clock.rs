@@ -64,9 +64,11 @@ mod tests {
                 zone: "UTC".to_owned(),
                 now_ns: 0,
                 dialect,
+                has_local_days: false,
                 user: None,
                 database: None,
                 alert: None,
+                reads_default_policy: false,
             };
             assert_eq!(definition.reads_clock().unwrap(), expected, "{dialect:?}: {source}");
         }

@@ -2,7 +2,8 @@
 //!
 //! A topic keeps its *definition*: the statement as text, and what each name in it meant when it was made. It is compiled
 //! again from that, by a later process too, whatever was renamed, added or dropped since: a renamed column keeps
-//! delivering, a dropped one gives NULL, a new one is not there until RELOAD. Only a change of type is followed.
+//! delivering, a dropped one gives NULL, a new one is not there until RELOAD. Only a change of type is followed,
+//! and the tag `_rp`.
 
 mod alert;
 mod children;
@@ -69,6 +70,20 @@ pub struct TopicDefinition {
     /// Set for the topic of an alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alert: Option<Alert>,
+    /// Whether it leaves out the children of other retention policies than the default one. In an alert on a query, whether
+    /// it reads the policies that the query would. Otherwise it reads all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_default_policy: bool,
+    /// Whether the days of `time_bucket` follow `zone`. In the topics of earlier releases, they are those of UTC.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_local_days: bool,
+}
+
+/// Whether the meaning of `sql` may depend on [`TopicDefinition::has_local_days`].
+#[must_use]
+pub fn calls_time_bucket(sql: &str, dialect: SqlDialect) -> bool {
+    dialect == SqlDialect::Standard
+        && ["time_bucket", "time_bucket_gapfill"].into_iter().any(|name| model::calls_function(sql, name))
 }
 
 fn is_tdengine(dialect: &SqlDialect) -> bool {
@@ -152,6 +167,8 @@ impl TopicDefinition {
             user: is_standard.then(|| session.user.clone()),
             database: session.database.clone().filter(|_| is_standard),
             alert: None,
+            reads_default_policy: false,
+            has_local_days: session.zone != Zone::UTC && calls_time_bucket(sql, dialect),
         })
     }
 
@@ -222,7 +239,9 @@ fn parse(definition: &TopicDefinition) -> Result<Parsed> {
     match parse_with(&definition.sql, &options)? {
         Statement::CreateTopic(CreateTopic { source: TopicSource::Query(query), .. })
         | Statement::ReloadTopic(ReloadTopic { query, .. })
-        | Statement::Query(query) => Ok(Parsed::Query(query)),
+        | Statement::Query(query) => {
+            Ok(Parsed::Query(Box::new(query.with_stored_days(definition.has_local_days))))
+        }
         Statement::CreateTopic(CreateTopic { source: TopicSource::Stable { filter, .. }, .. }) => {
             Ok(Parsed::Children(filter))
         }

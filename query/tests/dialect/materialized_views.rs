@@ -84,6 +84,7 @@ fn windows_are_those_of_time_bucket() {
         "'7 minutes'::interval, ts",
         "INTERVAL '36 hours', s.ts",
         "INTERVAL '1' DAY, ts",
+        "'24 hours', ts",
         "'1 day', ts, 'Europe/Berlin'",
         "'1 day', ts, 'CET'",
         "'1 week', ts",
@@ -166,7 +167,9 @@ fn a_view_has_one_time_zone() {
         translated(&store, &rest).ok().map(|view| view.zone)
     };
     let (berlin, in_berlin) = (Zone::parse("Europe/Berlin"), "'1 day', ts, 'Europe/Berlin'");
-    assert_eq!(zone("", "'1 day', ts", ""), Some(Zone::UTC));
+    assert_eq!(zone("", "'1 day', ts", ""), Some(store.session.zone));
+    assert_eq!(zone("", "'24 hours', ts", ""), Some(Zone::UTC));
+    assert_eq!(zone("WITH (time_zone = 'Europe/Berlin')", "'1 week', ts", ""), berlin);
     assert_eq!(zone("", "'1 month', ts", ""), Some(store.session.zone));
     assert_eq!(zone("WITH (time_zone = 'Europe/Berlin')", "'1 month', ts", ""), berlin);
     assert_eq!(zone("", in_berlin, "WHERE ts > '2024-01-01T00:00:00Z'"), berlin);

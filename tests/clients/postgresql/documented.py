@@ -35,29 +35,34 @@ MISSING_ERRORS = {
     "LIKE pattern must not end with escape character": Difference.LIKE,
 }
 
-# What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it.
+# What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it. Unlike there, whole days follow
+# the session's zone.
 FUNCTIONS = """
+CREATE FUNCTION earlier(t timestamptz, zone text DEFAULT current_setting('TimeZone')) RETURNS timestamptz
+RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
+        WHERE (t - step) AT TIME ZONE zone = t AT TIME ZONE zone);
+
+CREATE FUNCTION bucket(width interval, t timestamptz, origin timestamptz, wall_origin timestamp) RETURNS timestamptz
+RETURN CASE WHEN date_trunc('day', width) = width THEN earlier(date_bin(width, t::timestamp, wall_origin)::timestamptz)
+            ELSE date_bin(width, t, origin) END;
+
 CREATE FUNCTION time_bucket(width interval, t timestamptz) RETURNS timestamptz
-RETURN date_bin(width, t, '2000-01-03 00:00Z');
+RETURN bucket(width, t, '2000-01-03 00:00Z', '2000-01-03');
 
 CREATE FUNCTION time_bucket(width interval, t timestamp) RETURNS timestamp RETURN date_bin(width, t, '2000-01-03');
 
 CREATE FUNCTION time_bucket(width interval, t timestamptz, origin timestamptz) RETURNS timestamptz
-RETURN date_bin(width, t, origin);
+RETURN bucket(width, t, origin, origin::timestamp);
 
 CREATE FUNCTION time_bucket(width interval, t timestamp, origin timestamp) RETURNS timestamp
 RETURN date_bin(width, t, origin);
 
 CREATE FUNCTION time_bucket(width interval, t timestamptz, shift interval) RETURNS timestamptz
-RETURN time_bucket(width, t - shift) + shift;
+RETURN bucket(width, t, TIMESTAMPTZ '2000-01-03 00:00Z' + shift, TIMESTAMP '2000-01-03' + shift);
 
 CREATE FUNCTION time_bucket(width interval, t timestamptz, timezone text) RETURNS timestamptz
 RETURN date_trunc(CASE width WHEN '1 day' THEN 'day' WHEN '1 week' THEN 'week' WHEN '3 months' THEN 'quarter' END,
                   t, timezone);
-
-CREATE FUNCTION earlier(t timestamptz, zone text DEFAULT current_setting('TimeZone')) RETURNS timestamptz
-RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
-        WHERE (t - step) AT TIME ZONE zone = t AT TIME ZONE zone);
 
 CREATE FUNCTION shift(t timestamptz, step interval) RETURNS timestamptz
 RETURN CASE WHEN date_trunc('day', step)::text = '00:00:00' THEN t + step

@@ -56,6 +56,30 @@ async fn create_and_refresh_return_when_the_results_are_complete() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_views_of_both_kinds_have_the_days_of_the_session() {
+    let f = Fixture::new().await;
+    let mut supervisor = StreamSupervisor::start(&f.engine);
+    f.write_meter(0..=49).await;
+    let zone = Zone::parse("Europe/Berlin").unwrap();
+    let cx = f.engine.context(Some("d".into()), zone).with_dialect(SqlDialect::Standard);
+    for (kind, name) in [("MATERIALIZED VIEW", "stored"), ("VIEW", "plain")] {
+        let select = "SELECT time_bucket('1 day', ts) AS ts, count(*) AS n FROM s GROUP BY 1";
+        f.engine.execute(&f.root, &cx, &format!("CREATE {kind} {name} AS {select}")).await.unwrap();
+        let read = format!("SELECT n FROM {name} ORDER BY ts");
+        let engine::Outcome::Rows(mut rows) = f.engine.execute(&f.root, &cx, &read).await.unwrap() else {
+            panic!()
+        };
+        let mut counts = Vec::new();
+        while let Some(batch) = rows.query.next().await.transpose().unwrap() {
+            let count = |row| query::stream::value_at(batch.column(0).as_ref(), row).unwrap().to_string();
+            counts.extend((0..batch.num_rows()).map(count));
+        }
+        assert_eq!(counts, ["24", "25", "1"], "{kind}");
+    }
+    supervisor.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn results_that_have_outlived_their_rows_survive_a_drop_and_a_change() {
     let f = Fixture::new().await;
     let mut supervisor = StreamSupervisor::start(&f.engine);

@@ -17,7 +17,9 @@ pub(super) const NEWER: &[(&str, Option<Feature>)] = &[
     ("MetadataChange::SavedCopies", Some(Feature::SavedCopies)),
     ("TopicDefinition::has_local_days", Some(Feature::LocalDays)),
     ("MetadataChange::ReplaceStream", Some(Feature::ReplaceStream)),
+    ("TopicDefinition::reads_default_policy", Some(Feature::DefaultPolicy)),
     ("Listing::zone", Some(Feature::BackupZone)),
+    ("TableDdl::SetAbsentTags", Some(Feature::TakenTables)),
 ];
 
 /// The released variants that hold a Protocol Buffers message. Only their numbers are frozen here, because the schema of

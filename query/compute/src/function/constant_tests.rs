@@ -63,8 +63,11 @@ fn standard_time_functions() {
             exprs.extend(["date_trunc", "date_part"].map(|name| call(name, vec![lit(unit), col("x")])));
         }
         exprs.extend(["epoch", "dow", "timezone"].map(|field| call("date_part", vec![lit(field), col("x")])));
+        let fields = vec![arrow_schema::Field::new("x", column.data_type().clone(), true)];
+        let schema = DFSchema::try_from(arrow_schema::Schema::new(fields)).unwrap();
         for step in [interval(0, 0, 7), interval(0, 1, 0), interval(1, 0, 0)] {
-            exprs.push(call("time_bucket", vec![step.clone(), col("x")]));
+            let bucket = call("time_bucket", vec![step.clone(), col("x")]);
+            exprs.extend([standard::with_local_days(bucket.clone(), &schema), bucket]);
             exprs.push(convert(Target::Earlier, vec![col("x"), step]));
         }
         for pattern in ["YYYY-MM-DD OF", "FMDay HH24", "MI", "SSSS", "FF3", "AM"] {

@@ -46,6 +46,7 @@ use crate::session::Session;
 pub use catalog::{aggregate, aggregate_names, scalar, scalar_names, window, window_names};
 pub use overloads::for_argument_types;
 pub(super) use sums::narrowed;
+pub use time_bucket::with_local_days;
 
 /// The names of the scalar, aggregate and window functions of standard SQL.
 #[must_use]

@@ -24,6 +24,8 @@ pub struct StandardQuery {
     pub offset: usize,
     /// Whether a selected date or `timestamp` is returned as that time in UTC. The session's zone may skip it.
     pub keeps_wall_clocks: bool,
+    /// Whether the days of `time_bucket` follow the session's zone. In what earlier releases stored, they are those of UTC.
+    pub has_local_days: bool,
 }
 
 impl StandardQuery {
@@ -68,6 +70,17 @@ impl Query {
             SetExpr::Standard(query) => Some(query),
             SetExpr::Select(_) | SetExpr::Union { .. } | SetExpr::Nested(_) => None,
         }
+    }
+
+    /// Sets [`StandardQuery::has_local_days`] to what was stored with its text.
+    #[must_use]
+    pub fn with_stored_days(mut self, has_local_days: bool) -> Self {
+        if let SetExpr::Standard(query) = &mut self.body
+            && query.has_local_days != has_local_days
+        {
+            *query = Opaque::new(StandardQuery { has_local_days, ..StandardQuery::clone(query) });
+        }
+        self
     }
 
     /// Sets [`StandardQuery::keeps_wall_clocks`], if the query is in standard SQL.

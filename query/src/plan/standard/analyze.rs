@@ -50,7 +50,9 @@ pub(super) fn analyze(plan: LogicalPlan, times: TimeTypes) -> DfResult<LogicalPl
     rewrite_expressions(plan, |mut expr, schema| {
         // Coercion adds casts for the columns of a UNION and for IN with a subquery.
         bytes::decode_literals(&mut expr, schema)?;
-        guards::guard(casts::after_coercion(intervals::in_call(expr, schema), schema, times)?, schema, times)
+        let expr = intervals::in_call(expr, schema);
+        let expr = if times.has_local_days { standard::with_local_days(expr, schema) } else { expr };
+        guards::guard(casts::after_coercion(expr, schema, times)?, schema, times)
     })
 }
 

@@ -51,7 +51,7 @@ pub(super) fn buckets(
     let width = value("width", cast(width.clone(), width_type), times)?;
     let zone = zone.first().map(|zone| value("timezone", zone.clone(), times)).transpose()?;
     let zone = zone.as_ref().and_then(ScalarValue::try_as_str).flatten();
-    BucketSeries::new(bucket, &width, zone, times.zone, (first, last_inclusive))
+    BucketSeries::new(bucket, &width, zone, times.zone, times.has_local_days, (first, last_inclusive))
 }
 
 pub(super) fn is_constant(expr: &Expr) -> bool {

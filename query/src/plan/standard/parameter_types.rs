@@ -50,7 +50,7 @@ pub(in crate::plan) fn infer_parameters(
     let sources = source::resolve(cx, query, plan_named)?;
     for _ in 0..PLANS_MAX {
         let before = types.to_vec();
-        let _ = plan_with_probes(cx, tree.clone(), &sources, &before, &probes);
+        let _ = plan_with_probes(cx, query, tree.clone(), &sources, &before, &probes);
         let is_complete = probes.apply(&rules, &given, types);
         if *types == *before || (is_complete && !rules.are_nested) {
             break;
@@ -61,6 +61,7 @@ pub(in crate::plan) fn infer_parameters(
 
 fn plan_with_probes(
     cx: &Context<'_>,
+    query: &StandardQuery,
     mut tree: Query,
     sources: &[Source],
     types: &[Option<ParameterType>],
@@ -72,7 +73,7 @@ fn plan_with_probes(
     };
     let (arguments, types): (Vec<Argument>, Vec<ParameterType>) = types.iter().map(stand_in).unzip();
     bind_arguments(&mut tree, &arguments, &types)?;
-    let (session, times) = (cx.bind.session, time_types(sources, cx.bind.session));
+    let (session, times) = (cx.bind.session, time_types(query, sources, cx.bind.session));
     select_list::expand(&mut tree, sources)?;
     syntax::rewrite(&mut tree, session, times)?;
     let provider = Provider::new(sources, session, times).with_planner(Arc::clone(probes) as _);

@@ -65,7 +65,7 @@ pub(crate) fn parameterize_standard(
         known,
         qualifiers,
         session,
-        times: TimeTypes { zone: session.zone, precision },
+        times: TimeTypes::new(query, session.zone, precision),
         parameters: vec![ScanParameters::NONE; known.len()],
     };
     let mut shared = query.clone();
@@ -115,7 +115,7 @@ pub(crate) fn reads_user(query: &StandardQuery, session: &Session) -> bool {
 fn tells_apart(query: &StandardQuery, [one, other]: [Session; 2]) -> bool {
     let rewritten = |session: Session| {
         let mut tree = query.query.clone();
-        let times = TimeTypes { zone: session.zone, precision: session.precision };
+        let times = TimeTypes::new(query, session.zone, session.precision);
         syntax::rewrite(&mut tree, &session, times).ok().map(|()| tree)
     };
     rewritten(one).zip(rewritten(other)).is_none_or(|(one, other)| one != other)

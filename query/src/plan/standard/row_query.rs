@@ -46,7 +46,7 @@ pub(crate) fn plan_row_query(
         Arrow::Timestamp(unit, _) => Some(*unit),
         _ => None,
     });
-    let times = TimeTypes { zone: session.zone, precision: unit.map_or(session.precision, precision_of) };
+    let times = TimeTypes::new(query, session.zone, unit.map_or(session.precision, precision_of));
     let schema = Schema::new(fields.iter().map(|field| zoned(field, session.zone)).collect::<Vec<_>>());
     let columns = fields.iter().enumerate().map(|(index, field)| SourceColumn {
         name: field.name().clone(),

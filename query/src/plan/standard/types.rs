@@ -9,6 +9,7 @@ use datafusion::common::Result as DfResult;
 use datafusion::common::config::ConfigOptions;
 use datafusion::logical_expr::planner::TypePlanner;
 use model::{Precision, Zone, arrow_unit};
+use sql::ast::StandardQuery;
 use sql::binding::SqlType;
 use sqlparser::ast::{DataType as Sql, ExactNumberInfo, TimezoneInfo};
 
@@ -22,9 +23,15 @@ pub(super) struct TimeTypes {
     pub(super) zone: Zone,
     /// The precision of the result: the finest of the tables that the query reads.
     pub(super) precision: Precision,
+    /// See [`StandardQuery::has_local_days`].
+    pub(super) has_local_days: bool,
 }
 
 impl TimeTypes {
+    pub(super) const fn new(query: &StandardQuery, zone: Zone, precision: Precision) -> Self {
+        Self { zone, precision, has_local_days: query.has_local_days }
+    }
+
     /// The precision of TIMESTAMP and TIMESTAMPTZ. Nanoseconds are avoided because their range ends in 2262.
     pub(super) fn computed_precision(self) -> Precision {
         if self.precision == Precision::Ns { Precision::Ns } else { Precision::Us }

@@ -61,7 +61,9 @@ impl Bucket {
                 (months(count), months(ORIGIN_MONTHS % count), zone)
             }
             (0, Some(ns @ 1..)) if ns % DAY_NS == 0 => {
-                (literal(ns), literal(ORIGIN_NS % ns), zone.or(Some(Zone::UTC)))
+                // Unlike '1 day', '24 hours' does not follow the session's zone.
+                let utc = (parsed.nanoseconds != 0).then_some(Zone::UTC);
+                (literal(ns), literal(ORIGIN_NS % ns), zone.or(utc))
             }
             (0, Some(1..)) if zone.is_some_and(|zone| zone != Zone::UTC) => {
                 let hint =

@@ -283,7 +283,7 @@ fn times_use_the_session_zone() {
                 ),
                 (
                     "time_bucket('1 week', ts), date_bin('2 months', ts) FROM d1 WHERE i = 7",
-                    "2024-03-25T00:00:00,2024-02-29T23:00:00",
+                    "2024-03-24T23:00:00,2024-02-29T23:00:00",
                 ),
                 (
                     "EXTRACT(hour FROM ts), EXTRACT(second FROM ts), EXTRACT(timezone FROM ts) FROM d1 ORDER BY ts",

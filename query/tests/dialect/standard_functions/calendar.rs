@@ -1,8 +1,9 @@
 //! Intervals, times of day and `time_bucket`.
 
-use model::Code;
+use model::{Code, SqlDialect};
+use query::parser::parse_query_in;
 
-use super::{assert_answers, assert_refused, store};
+use super::{assert_answers, assert_refused, lines, store};
 use crate::store::Layout;
 
 #[test]
@@ -59,6 +60,48 @@ fn dates_and_times_of_day_have_no_zone() {
         ],
     );
     assert_refused(&store, Code::ParameterValue, &["EXTRACT(day FROM ts::time) FROM m"]);
+}
+
+#[test]
+fn the_days_of_time_bucket_follow_the_sessions_zone() {
+    for layout in [Layout::Local, Layout::Remote] {
+        let store = store("Europe/Berlin", layout);
+        for (arguments, expected) in [
+            ("'1 day', ts", "2024-03-31T22:00:00"),
+            ("'1 day', ts - INTERVAL '1 day'", "2024-03-30T23:00:00"),
+            ("'1 week', ts + INTERVAL '2 days'", "2024-03-31T22:00:00"),
+            ("INTERVAL '1 day' * (i - 1), ts", "2024-03-31T22:00:00"),
+            ("'1 day', ts, INTERVAL '6 hours'", "2024-04-01T04:00:00"),
+            ("'1 week', ts, '2024-01-07'", "2024-03-30T23:00:00"),
+            ("'24 hours', ts", "2024-04-01T00:00:00"),
+            ("INTERVAL '12 hours' * i, ts", "2024-04-01T00:00:00"),
+            ("'24 hours', ts, INTERVAL '6 hours'", "2024-04-01T06:00:00"),
+            ("'1 day', ts, 'UTC'", "2024-04-01T00:00:00"),
+        ] {
+            let sql = format!("time_bucket({arguments}) FROM d2 WHERE i = 2 GROUP BY 1");
+            assert_answers(&store, &[(&sql, expected)]);
+        }
+        for (width, expected) in [
+            ("1 day", "2024-03-29T23:00:00,NULL;2024-03-30T23:00:00,2;2024-03-31T22:00:00,NULL"),
+            ("24 hours", "2024-03-30T00:00:00,NULL;2024-03-31T00:00:00,2;2024-04-01T00:00:00,NULL"),
+        ] {
+            let sql = format!(
+                "time_bucket_gapfill('{width}', ts), count(*) FROM d1 \
+                 WHERE ts >= '2024-03-30 12:00' AND ts < '2024-04-01 12:00' GROUP BY 1 ORDER BY 1"
+            );
+            assert_answers(&store, &[(&sql, expected)]);
+        }
+    }
+}
+
+#[test]
+fn a_stored_query_of_an_earlier_release_keeps_the_days_of_utc() {
+    let store = store("Europe/Berlin", Layout::Local);
+    let sql = "SELECT time_bucket_gapfill('1 day', ts), min(time_bucket('1 month', ts)) FROM d1 \
+        WHERE ts >= '2024-03-30 12:00' AND ts < '2024-03-31 12:00' GROUP BY 1 ORDER BY 1";
+    let query = parse_query_in(sql, SqlDialect::Standard).unwrap().with_stored_days(false);
+    let found = Vec::from_iter(store.answer(query).unwrap().batches.iter().flat_map(lines));
+    assert_eq!(found, ["2024-03-30T00:00:00,NULL", "2024-03-31T00:00:00,2024-02-29T23:00:00"]);
 }
 
 #[test]

@@ -91,6 +91,15 @@ fn topics_follow_standard_rules_and_keep_their_session() {
 }
 
 #[test]
+fn only_a_new_topic_has_local_days() {
+    let sql = "CREATE TOPIC x AS SELECT time_bucket('1 day', ts) FROM m WHERE i = 1";
+    let new = create(&store("Asia/Kolkata", Layout::Local), sql).unwrap();
+    assert_eq!(deliver(&new), "1969-12-31T18:30:00");
+    let old = stored(&TopicDefinition { has_local_days: false, ..new.definition().clone() });
+    assert_eq!(deliver(&CompiledTopic::compile(old).unwrap()), "1970-01-01T00:00:00");
+}
+
+#[test]
 fn a_failing_expression_is_null_for_its_row_only() {
     assert_delivers(&[
         ("10 / i, s::int FROM m", "10,1;5,NULL;NULL,3;NULL,4;2,NULL"),

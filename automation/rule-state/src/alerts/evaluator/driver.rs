@@ -76,9 +76,11 @@ pub fn definition(condition: &str, duration: u64) -> TopicDefinition {
         ],
         zone: "UTC".into(),
         now_ns: 0,
+        has_local_days: false,
         dialect: SqlDialect::Tdengine,
         user: None,
         database: None,
+        reads_default_policy: false,
         alert: Some(Alert {
             id: 1,
             owner: "root".into(),

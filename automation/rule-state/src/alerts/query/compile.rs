@@ -4,7 +4,7 @@ use engine::service::Purpose;
 use engine::{Session, StatementContext};
 use mnode::{TopicKind, TopicMeta, TopicSpec};
 use model::alert::{Alert, AlertQuery, TOPIC_PREFIX};
-use model::{Code, DataType, EXECUTOR_DATABASE, Error, Precision, Result, TableUid};
+use model::{Code, DataType, EXECUTOR_DATABASE, Error, Feature, Precision, Result, TableUid};
 use query::ast::CreateAlert;
 use query::parser::parse_query_in;
 use query::plan::{OutputColumn, Plan, plan};
@@ -62,7 +62,11 @@ impl RuleState {
         }
         let (sql, every_ms) = (select.sql.clone(), select.every_ms);
         let query = Some(AlertQuery { sql, every_ms, key, database: cx.database.clone() });
+        let clear = create.clear_condition.iter().map(|(text, _)| text);
+        let mut texts = create.condition.iter().chain(clear).chain([&select.sql]);
         let definition = TopicDefinition {
+            has_local_days: cx.zone != model::Zone::UTC
+                && texts.any(|text| query::topic::calls_time_bucket(text, cx.dialect)),
             sql: String::new(),
             relation: TableUid::default(),
             child: None,
@@ -76,6 +80,7 @@ impl RuleState {
             // Set if `public` is a name of the current database.
             database: cx.database.clone().filter(|_| cx.is_postgres),
             alert: Some(Alert { table: planned.table, query, ..alert }),
+            reads_default_policy: self.engine.metadata().level().has(Feature::DefaultPolicy),
         };
         let raise = create.condition.clone().map(|text| (text, create.condition_at));
         for (text, at) in raise.iter().chain(&create.clear_condition) {

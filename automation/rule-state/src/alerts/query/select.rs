@@ -43,7 +43,7 @@ async fn read(
     let session = engine.owner_session(owner, version.ok_or_else(|| Error::with(Code::UserNotExist, owner))?);
     session.check_open()?;
     let cx = context(engine, definition, query)?;
-    let parsed = parse_query_in(&query.sql, cx.dialect)?;
+    let parsed = parse_query_in(&query.sql, cx.dialect)?.with_stored_days(definition.source.has_local_days);
     // Views and privileges may have changed since CREATE ALERT.
     let relations = engine.relations(&session, &cx, &parsed, Purpose::Read).await?;
     other_databases(engine, &session, &relations, &definition.topic.database_name)?;
@@ -73,7 +73,7 @@ async fn read(
 
 /// That of the statement that created the alert, at the present time.
 fn context(engine: &Engine, definition: &Definition, query: &AlertQuery) -> Result<StatementContext> {
-    let TopicDefinition { zone, dialect, database, .. } =
+    let TopicDefinition { zone, dialect, database, reads_default_policy, .. } =
         serde_json::from_str(&definition.topic.definition).map_err(Error::internal)?;
     let zone = Zone::parse(&zone).ok_or_else(|| {
         Error::text(Code::TopicQueryInvalid, format!("unknown time zone: zone={zone}"))
@@ -82,6 +82,7 @@ fn context(engine: &Engine, definition: &Definition, query: &AlertQuery) -> Resu
     Ok(StatementContext {
         dialect,
         is_postgres: database.is_some(),
+        reads_all_policies: !reads_default_policy,
         ..engine.context(query.database.clone(), zone)
     })
 }

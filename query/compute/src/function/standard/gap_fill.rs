@@ -13,7 +13,7 @@ use super::arguments::{Arguments, NS_PER_DAY};
 use super::definition::Param::Any;
 use super::definition::{Definition, Returns, precision_of};
 use super::time::{Stride, stride, zone_named};
-use super::time_bucket::{Buckets, floor};
+use super::time_bucket::{Buckets, floor, is_local};
 use crate::calendar::Calendar;
 
 /// Takes a call of `time_bucket`, the start and the finish.
@@ -56,7 +56,7 @@ pub struct BucketSeries {
 
 impl BucketSeries {
     /// The buckets of type `bucket` that overlap `first..=last_inclusive`, which is in ticks of that type. `zone` is the
-    /// argument of `time_bucket`.
+    /// argument of `time_bucket`. Without it, days follow `session_zone` only with `has_local_days`.
     ///
     /// # Errors
     /// [`Code::ParameterValue`] for a bad width or zone, and [`Code::FillRange`] for too many buckets.
@@ -65,6 +65,7 @@ impl BucketSeries {
         width: &ScalarValue,
         zone: Option<&str>,
         session_zone: Zone,
+        has_local_days: bool,
         (first, last_inclusive): (i64, i64),
     ) -> Result<Self> {
         let out_of_range =
@@ -83,7 +84,7 @@ impl BucketSeries {
                 let stride = stride(&args, width, precision.ns_per_tick())?;
                 let zone = match zone {
                     Some(name) => Zone::abbreviated(name).map_or_else(|| zone_named(&args, name), Ok)?,
-                    None if width.months != 0 && own_zone.is_some() => session_zone,
+                    None if is_local(width, has_local_days) && own_zone.is_some() => session_zone,
                     None => Zone::UTC,
                 };
                 let (step, is_even) = match stride {
@@ -169,7 +170,8 @@ mod tests {
                 let range = (change_ms - 3_000 * MINUTE_MS, change_ms + 3_000 * MINUTE_MS);
                 let width = ScalarValue::IntervalMonthDayNano(Some(width));
                 let series =
-                    BucketSeries::new(&bucket, &width, Some("Europe/Berlin"), Zone::UTC, range).unwrap();
+                    BucketSeries::new(&bucket, &width, Some("Europe/Berlin"), Zone::UTC, true, range)
+                        .unwrap();
                 let (buckets, stride) = series.uneven.as_ref().unwrap();
                 let times = (range.0..=range.1).step_by(60_000);
                 let expected: BTreeSet<i64> =

@@ -215,7 +215,7 @@ fn truncate_all(
 }
 
 /// Maps timestamps with a function that depends only on their local date.
-fn map_days(
+pub(super) fn map_days(
     args: &Arguments<'_>,
     times: &Int64Array,
     calendar: Calendar,

@@ -52,6 +52,7 @@ pub(super) fn definitions() -> impl Iterator<Item = &'static Definition> {
         interval_pattern::INTERNAL,
         math::INTERNAL,
         time::INTERNAL,
+        time_bucket::INTERNAL,
     ];
     internal.into_iter().flatten().chain(callable())
 }

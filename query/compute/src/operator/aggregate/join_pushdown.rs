@@ -39,7 +39,7 @@ type Expr = Arc<dyn PhysicalExpr>;
 pub const PUSH_BELOW_JOIN: AggregateRule = AggregateRule { name: "PushAggregateBelowJoin", rewrite };
 
 /// Functions of a time that fail only for their other arguments.
-const TIME_FUNCTIONS: [&str; 4] = ["date_bin", "date_part", "date_trunc", "time_bucket"];
+const TIME_FUNCTIONS: [&str; 5] = ["date_bin", "date_part", "date_trunc", "local_time_bucket", "time_bucket"];
 
 fn rewrite(partial: &AggregateExec) -> Replacement {
     let keys = partial.group_expr();

@@ -23,7 +23,7 @@ const AFTER: (i64, i64) = (12, 360_360);
 fn operator(keys: usize, last_inclusive: i64) -> GapFill {
     use GapValue::{Linear, Null, Previous};
     let (width, range) = (ScalarValue::Int64(Some(1)), (BUCKETS.start, last_inclusive));
-    let buckets = BucketSeries::new(&DataType::Int64, &width, None, Zone::UTC, range).map(Arc::new);
+    let buckets = BucketSeries::new(&DataType::Int64, &width, None, Zone::UTC, true, range).map(Arc::new);
     let [keeps, replaces] = [false, true].map(|replaces_null| Previous { replaces_null });
     GapFill { keys, values: vec![Null, keeps, Null, replaces, Null, Linear, Null, Null, Null, Null], buckets }
 }

@@ -87,6 +87,7 @@ impl Parser<'_> {
             text: self.source_from(offset).to_owned(),
             offset,
             keeps_wall_clocks: false,
+            has_local_days: true,
         })
     }
 
