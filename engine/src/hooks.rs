@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::BoxFuture;
 use ingest::RejectedValue;
-use model::{Code, Error, Result, TableInfo};
+use model::{Code, DatabaseId, Error, Result, SqlDialect, TableInfo};
 use query::ast::{
     IntegrationStatement, KafkaStatement, MqttStatement, ObjectName, RuleStatement, ShowIntegration,
     ShowMqtt, ShowRejected, ShowRules, StreamStatement,
@@ -58,6 +58,15 @@ pub trait ServiceHooks: Send + Sync {
 
     /// A line for each stream that the user may see, and whose window is too long for the KEEP of its source.
     fn short_keep_notes(&self, session: &Session) -> Vec<String>;
+
+    /// The lines on the final results that keep the old tags of the tables `before`, which SET TAG has just changed.
+    fn retag_notes<'a>(
+        &'a self,
+        session: &'a Session,
+        dialect: SqlDialect,
+        database: DatabaseId,
+        before: &'a [Arc<TableInfo>],
+    ) -> BoxFuture<'a, Vec<String>>;
 
     /// Waits until the running streams let expiry delete what is due in `database`. Returns a note if that takes too long.
     fn await_horizons<'a>(&'a self, database: &'a str) -> BoxFuture<'a, Result<Option<String>>>;

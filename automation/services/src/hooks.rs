@@ -6,7 +6,7 @@ use engine::service::{ServiceHooks, ServiceStatement};
 use engine::{Outcome, RejectedSource, Session, StatementContext};
 use futures::future::BoxFuture;
 use ingest::RejectedValue;
-use model::{Result, TableInfo};
+use model::{DatabaseId, Result, SqlDialect, TableInfo};
 use query::source::Relation;
 
 use crate::kafka_mappings;
@@ -47,6 +47,16 @@ impl ServiceHooks for Services {
 
     fn short_keep_notes(&self, session: &Session) -> Vec<String> {
         self.streams.short_keep_notes(session)
+    }
+
+    fn retag_notes<'a>(
+        &'a self,
+        session: &'a Session,
+        dialect: SqlDialect,
+        database: DatabaseId,
+        before: &'a [Arc<TableInfo>],
+    ) -> BoxFuture<'a, Vec<String>> {
+        self.streams.retag_notes(session, dialect, database, before)
     }
 
     fn await_horizons<'a>(&'a self, database: &'a str) -> BoxFuture<'a, Result<Option<String>>> {

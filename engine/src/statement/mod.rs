@@ -19,6 +19,7 @@ mod maintenance;
 mod mapping_impact;
 mod migrate;
 mod result_impact;
+mod retag_impact;
 mod row_copies;
 mod scrub;
 mod set_tags;
@@ -288,7 +289,10 @@ impl Engine {
                 Statement::CreateIndex { stable, tag } => self.create_index(session, cx, &stable, &tag).await,
                 Statement::DropIndex | Statement::ResetQueryCache => Ok(Outcome::Done),
                 ddl => {
-                    Ok(self.define_with_note(session, cx, ddl).await?.map_or(Outcome::Done, Outcome::Noted))
+                    let old = Box::pin(retag_impact::OldTags::of_statement(self, session, cx, &ddl)).await;
+                    let outcome =
+                        self.define_with_note(session, cx, ddl).await?.map_or(Outcome::Done, Outcome::Noted);
+                    Ok(Box::pin(old.report(self, session, cx.dialect, outcome)).await)
                 }
             }
         })

@@ -17,6 +17,7 @@ use query::source::{Relation, RelationKind, TableListRequest, TimeRange};
 use vnode::record::{TagReplacement, TagsUsing};
 use vnode::{ChildTags, TableDdl};
 
+use super::retag_impact::OldTags;
 use crate::ddl::{find_tag, no_tags};
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
@@ -47,7 +48,7 @@ impl Engine {
             match change {
                 SetTags::Listed(tables) => {
                     let children = self.listed_changes(session, cx, &tables).await?;
-                    self.write_tags(session, children, None).await
+                    self.write_tags(session, cx, children, None).await
                 }
                 SetTags::Filtered { stable, tags, filter } => {
                     self.set_tags_using(session, cx, &stable, &tags, filter.as_ref()).await
@@ -142,7 +143,7 @@ impl Engine {
         }
         let using = TagsUsing { stable: stable.name.clone(), replacements };
         let is_empty = children.is_empty();
-        let outcome = self.write_tags(session, children, Some(using)).await?;
+        let outcome = self.write_tags(session, cx, children, Some(using)).await?;
         Ok(if is_empty { Outcome::Noted("no child table matches".to_owned()) } else { outcome })
     }
 
@@ -205,9 +206,12 @@ impl Engine {
     async fn write_tags(
         &self,
         session: &Session,
+        cx: &StatementContext,
         children: Vec<(DatabaseId, ChildTags)>,
         using: Option<TagsUsing>,
     ) -> Result<Outcome> {
+        let names = Vec::from_iter(children.iter().map(|(database, child)| (*database, child.name.as_str())));
+        let old = OldTags::of(self, session, names).await;
         let to_ddl = |children| TableDdl::SetTags { children, using: using.clone() };
         for (round, part) in children.chunks(ROUND_CHILDREN).enumerate() {
             let written =
@@ -219,15 +223,16 @@ impl Engine {
                     .about(format_args!("({done} tables were changed before the error)")),
             })?;
         }
+        let outcome = old.report(self, session, cx.dialect, Outcome::Done).await;
         for of_database in children.chunk_by(|(a, _), (b, _)| a == b) {
             let names = Vec::from_iter(of_database.iter().map(|(_, child)| child.name.as_str()));
             if let Some((database, _)) = of_database.first()
                 && let Some(note) = self.twins_note(session, *database, &names).await
             {
-                return Ok(Outcome::Noted(note));
+                return Ok(outcome.with_note(&note));
             }
         }
-        Ok(Outcome::Done)
+        Ok(outcome)
     }
 }
 

@@ -5,7 +5,7 @@
 //! A changed tag can give a table a new child. The former one keeps the final results, and each job of the table moves the
 //! others. So one decision covers both the write and the delete.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use arrow::record_batch::RecordBatch;
@@ -47,6 +47,17 @@ impl Children {
     /// The children that `table` had with other tags.
     pub fn formers(&self, table: &str) -> &[Arc<TableName>] {
         self.formers.get(table).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    pub fn all_formers(&self) -> BTreeSet<String> {
+        self.formers.values().flatten().map(|child| child.name.clone()).collect()
+    }
+
+    pub fn forget_formers(&mut self, dropped: &BTreeSet<&str>) {
+        self.formers.retain(|_, formers| {
+            formers.retain(|former| !dropped.contains(former.name.as_str()));
+            !formers.is_empty()
+        });
     }
 
     /// The names of its child and of the former ones.

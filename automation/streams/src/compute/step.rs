@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::Session;
+use engine::{Session, StatementContext};
 use futures::future::BoxFuture;
 use mnode::StableChange;
 use model::{DataType, Result};
@@ -15,7 +15,7 @@ use super::clock_guard::Verdict;
 use super::context::Context;
 use super::definition::{Definition, find_target};
 use super::job::Report;
-use super::{Computation, Step, lookup, orphans, retention, review};
+use super::{Computation, Step, lookup, orphans, retagged, retention, review};
 use crate::source_keep::SourceKeep;
 
 /// The backfill gets a step after this many others, so that it ends under a constant load.
@@ -68,6 +68,7 @@ impl Computation {
             self.recompute_results();
         }
         let definition = Arc::clone(&self.definition);
+        let statement = StatementContext { reads_all_policies: definition.reads_all_policies, ..statement };
         let mut cx = Context {
             engine: &engine,
             session,
@@ -108,6 +109,10 @@ impl Computation {
         }
         let report = report?;
         if self.is_settled() && self.backfill.is_none() {
+            // A pass forgets its cause in a restart.
+            if self.has_table_change || cx.is_pass {
+                Box::pin(retagged::drop_emptied(&cx, &mut self.worker.children)).await?;
+            }
             self.settled_until = self.worker.schedule.max_time().unwrap_or(i64::MAX);
             self.has_table_change = false;
         }

@@ -18,6 +18,7 @@ use routing::layout::vgroup_for;
 use super::context::Context;
 use super::diff::ChildRows;
 use super::ranges::range;
+use super::retagged::restore_keys;
 
 /// The limits of one WAL record.
 const RECORD_ROWS_MAX: usize = 8_192;
@@ -50,6 +51,8 @@ pub(super) async fn upsert(
 ) -> Result<u64> {
     let child_of = |row: usize| Some((children.get(*rows.children.get(row)?)?, row));
     let mut selected = Vec::from_iter(selected.into_iter().filter_map(child_of));
+    let written = Vec::from_iter(selected.chunk_by(is_same_child).filter_map(<[_]>::first).map(|row| row.0));
+    Box::pin(restore_keys(cx, &written)).await?;
     let error = match write(cx, &rows.columns, &selected).await {
         Err(error) if error.code() == Code::OtherStable => error,
         outcome => return outcome,

@@ -4,6 +4,7 @@ mod acceptance;
 mod changes;
 mod loss;
 mod readings;
+mod renames;
 mod upgrade;
 mod variable;
 
