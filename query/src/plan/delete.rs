@@ -41,8 +41,8 @@ pub struct DeletePlan {
 ///
 /// # Errors
 /// [`Code::DeleteWhere`] for anything but one range of time, conditions on tags and names of child tables joined by
-/// AND, and constants; and for a number that is compared with text that is none. In SELECT such text counts as 0, which
-/// here would take rows that nobody meant.
+/// AND, and constants; and for a number that is compared with text that is none. In SELECT `'2x'` counts as 2, and NOT
+/// holds for the NULL of `'x'`, which here would take rows that nobody meant.
 pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session) -> Result<DeletePlan> {
     let cx = BindContext::new(session);
     let (source, table) = vnode_table(relation, 0, Reading::Rows)?;
@@ -79,7 +79,7 @@ pub fn plan_delete(filter: Option<&Expr>, relation: &Relation, session: &Session
 }
 
 /// Makes a condition of the dialect compare as standard SQL does where the dialect would take more rows: LIKE respects case,
-/// NOT does not hold for NULL, text that is no number does not count as 0, and `'true'` is true.
+/// NOT does not hold for NULL, `'5th'` does not count as 5, and `'true'` is true.
 pub fn use_standard_comparisons(filter: &mut Expr, relation: &Relation) {
     let take = |expr: &mut Expr| std::mem::replace(expr, Expr::Literal(Value::Null));
     let mut parts = vec![(filter, false)];
@@ -135,7 +135,7 @@ fn negate(condition: &mut Expr) {
     }
 }
 
-/// Reads the text that `condition` compares with a BOOL tag. In the dialect it counts as 0, so that `'true'` equals false.
+/// Reads the text that `condition` compares with a BOOL tag. The dialect lacks spellings such as `'t'` and `'yes'`.
 fn read_booleans(condition: &mut Expr, relation: &Relation) {
     let (RelationKind::Stable(stable) | RelationKind::Child { stable, .. }) = &relation.kind else { return };
     let operands: Vec<&mut Expr> = match condition {
