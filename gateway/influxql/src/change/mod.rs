@@ -11,7 +11,7 @@ use std::sync::Arc;
 use engine::Outcome;
 use futures::future::BoxFuture;
 use model::{DatabaseInfo, Result, Zone, invariant};
-use query::ast::{Show, ShowTableKind, Statement as DialectStatement};
+use query::ast::Statement as DialectStatement;
 
 pub(crate) use self::import::import_policy;
 use crate::context::Context;
@@ -51,17 +51,4 @@ fn owned(cx: &Context, database: &str) -> Result<Arc<DatabaseInfo>> {
     let database = privileges.database(database)?;
     privileges.require_owner(&database.creator)?;
     Ok(Arc::clone(&database.info))
-}
-
-/// InfluxQL does not read them, but they expire with the untagged policy.
-async fn has_normal_tables(cx: &Context, database: &str) -> Result<bool> {
-    let show =
-        Show::Tables { kind: Some(ShowTableKind::Normal), database: Some(database.to_owned()), like: None };
-    let mut rows = cx.query(DialectStatement::Show(show), Zone::UTC).await?;
-    while let Some(batch) = rows.query.next().await {
-        if batch?.num_rows() > 0 {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

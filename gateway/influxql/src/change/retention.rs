@@ -1,11 +1,14 @@
-//! CREATE, ALTER and DROP RETENTION POLICY. Only ALTER shortens what existing points keep.
+//! CREATE, ALTER and DROP RETENTION POLICY. Only ALTER shortens what existing points keep. None deletes the rows
+//! of a table that points did not create.
 
-use ingest::stored_policy;
-use model::{Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy};
+use ingest::{POINT_TIME, stored_policy};
+use model::{
+    Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy, minutes_text,
+};
 use query::ast::Statement;
 
 use super::duration::{self, alter_hint, asked_minutes, granted_minutes, keep_minutes};
-use super::{delete, execute, has_normal_tables, owned};
+use super::{delete, execute, owned};
 use crate::context::Context;
 use crate::source;
 use crate::syntax::Name;
@@ -59,6 +62,7 @@ pub(super) async fn alter(cx: &Context, database: &str, policy: &Policy) -> Resu
     }
     altered.replication = policy.replication.unwrap_or(altered.replication);
     let changes = changes(cx, &database, altered, policy).await?;
+    check_shortening(cx, &database, name, &changes).await?;
     apply(cx, &database, name, policy, changes).await
 }
 
@@ -72,7 +76,12 @@ pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()>
     if name.is_empty() {
         return Ok(());
     }
-    for measurement in source::in_stored_policy(cx, &database.name, tag_of(&database.options, name))? {
+    let tag = tag_of(&database.options, name);
+    if let Some(table) = source::foreign_stable(cx, &database.name, tag).await? {
+        return Err(deletes_foreign_rows("dropping the retention policy", &table)
+            .hint("remove them in SQL first, with DELETE, DROP STABLE or a shorter KEEP"));
+    }
+    for measurement in source::in_stored_policy(cx, &database.name, tag)? {
         delete::drop_all_series(cx, &measurement).await?;
     }
     let mut changes = vec![DatabaseChange::DropPolicy(name.to_owned())];
@@ -81,6 +90,34 @@ pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()>
         changes.push(DatabaseChange::UsePolicy(name.to_owned()));
     }
     change(cx, &database, changes).await
+}
+
+/// Refuses `changes` if they shorten the policy `name` so that a table that points did not create loses rows.
+async fn check_shortening(
+    cx: &Context,
+    database: &DatabaseInfo,
+    name: &str,
+    changes: &[DatabaseChange],
+) -> Result<()> {
+    let (before, mut after) = (&database.options, database.options.clone());
+    changes.iter().for_each(|change| change.apply(&mut after));
+    let minutes = after.policy_keep_minutes(name);
+    if minutes >= before.policy_keep_minutes(name) {
+        return Ok(());
+    }
+    let first_tick = *after.accepted_ticks_within(minutes, cx.now_ns).start();
+    let Some(table) = source::foreign_table_before(cx, database, tag_of(before, name), first_tick).await?
+    else {
+        return Ok(());
+    };
+    Err(deletes_foreign_rows(&format!("a duration of {}", minutes_text(minutes)), &table)
+        .hint("first give that table its own KEEP in SQL, with ALTER STABLE or ALTER TABLE .. KEEP"))
+}
+
+fn deletes_foreign_rows(cause: &str, table: &str) -> Error {
+    let text =
+        format!("{cause} would delete rows of the table {table}, whose time column is not {POINT_TIME}");
+    Error::text(Code::InvalidDatabaseOption, text)
 }
 
 /// The changes that store `policy`.
@@ -125,7 +162,7 @@ async fn can_become_untagged(
         minutes.is_some_and(|asked| granted_minutes(options, asked) < options.policy_keep_minutes(""));
     Ok(!(source::has_points(cx, &database.name, "").await?
         || source::has_points(cx, &database.name, name).await?
-        || (shortens && has_normal_tables(cx, &database.name).await?)))
+        || (shortens && !source::normal_tables(cx, &database.name).await?.is_empty())))
 }
 
 /// Makes the policy `name` the untagged one. That renames the old one, so all are then stored again, in their order.
@@ -146,7 +183,7 @@ fn untag(options: &DatabaseOptions, name: &str) -> Vec<DatabaseChange> {
 pub(super) async fn has_points(cx: &Context, database: &DatabaseInfo, name: &str) -> Result<bool> {
     let tag = tag_of(&database.options, name);
     Ok(source::has_points(cx, &database.name, tag).await?
-        || (tag.is_empty() && has_normal_tables(cx, &database.name).await?))
+        || (tag.is_empty() && !source::normal_tables(cx, &database.name).await?.is_empty()))
 }
 
 /// The `_rp` of a policy. Unlike in a write or a query, `default` is no alias.

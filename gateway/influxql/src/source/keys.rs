@@ -1,10 +1,10 @@
 //! Finds the fields that the queried points have.
 //!
 //! A super table has its columns for all times and policies. InfluxDB knows only the fields of the shards that a statement reads.
-//! That matters for a field that has the name of a tag, and for wildcards if a measurement has several policies. Nothing is
-//! queried in any other case.
+//! That matters for a field that has the name of a tag, and, if a measurement has several policies, for wildcards and for a field
+//! with several types. Nothing is queried in any other case.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::Array as _;
 use ingest::{Role, stored_column};
@@ -12,7 +12,7 @@ use model::Result;
 use query::ast::{BinaryOp, Expr};
 
 use super::batches::Batches;
-use super::lookup::warn_of_named_policies;
+use super::lookup::{has_table, warn_of_named_policies};
 use super::measurement::Measurement;
 use super::stored::{has_rows, remote_and_local};
 use super::{condition, tree};
@@ -26,6 +26,8 @@ const ROWS_PER_QUERY: u64 = 256;
 
 /// The merged keys of a SELECT's measurements.
 pub(crate) async fn schema(cx: &Context, measurements: &[Measurement], select: &Checked) -> Result<Schema> {
+    let present = without_absent_types(cx, measurements).await?;
+    let measurements = present.as_deref().unwrap_or(measurements);
     let mut merged = Schema::default();
     for (index, measurement) in measurements.iter().enumerate() {
         merged.merge(&measurement.schema());
@@ -67,6 +69,32 @@ pub(crate) async fn schema(cx: &Context, measurements: &[Measurement], select: &
         warn_of_hidden_tag(cx, measurements, name, select.reach).await?;
     }
     Ok(merged)
+}
+
+/// If a field has several types, the measurements that have a series in their policy. The others must not decide its type.
+async fn without_absent_types(
+    cx: &Context,
+    measurements: &[Measurement],
+) -> Result<Option<Vec<Measurement>>> {
+    if measurements.len() < 2 || !measurements.iter().any(Measurement::has_policies) {
+        return Ok(None);
+    }
+    let mut types = BTreeMap::new();
+    let has_conflict = measurements.iter().any(|measurement| {
+        measurement.schema().fields.into_iter().any(|(name, own)| *types.entry(name).or_insert(own) != own)
+    });
+    if !has_conflict {
+        return Ok(None);
+    }
+    let mut present = Vec::new();
+    for measurement in measurements {
+        if !measurement.has_policies()
+            || has_table(cx, measurement, condition::in_policy(measurement)).await?
+        {
+            present.push(measurement.clone());
+        }
+    }
+    Ok(Some(present))
 }
 
 /// Removes the fields that may be those of other policies, because they have no value in this one. A policy whose points may be

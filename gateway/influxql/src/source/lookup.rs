@@ -120,7 +120,11 @@ async fn warn_of_merged_series(cx: &Context, measurement: &Measurement) -> Resul
 }
 
 /// Whether a child table passes a condition on tags.
-async fn has_table(cx: &Context, measurement: &Measurement, condition: Option<Expr>) -> Result<bool> {
+pub(super) async fn has_table(
+    cx: &Context,
+    measurement: &Measurement,
+    condition: Option<Expr>,
+) -> Result<bool> {
     let select = tree::select(measurement, vec![tree::pseudo_column("tbname")], Vec::from_iter(condition));
     let query = tree::query(Select { tags_only: true, ..select }, Vec::new(), false, Some(1));
     let mut batches = Batches::start(cx, measurement, query).await?;

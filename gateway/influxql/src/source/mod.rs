@@ -13,6 +13,7 @@ mod batches;
 mod cells;
 mod condition;
 mod delete;
+mod foreign_rows;
 mod keys;
 mod lookup;
 mod measurement;
@@ -32,6 +33,7 @@ mod tree;
 
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
+pub(crate) use foreign_rows::{foreign_stable, foreign_table_before, normal_tables};
 pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
 pub(crate) use lookup::{check_count, measurements, require_policy, writable};
 pub(crate) use measurement::{Measurement, Purpose};

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use arrow::array::Array as _;
 use model::Result;
 use model::invariant::Invariant as _;
-use query::ast::Select;
+use query::ast::{Expr, Select};
 
 use super::batches::Batches;
 use super::cells::Cells;
@@ -28,6 +28,16 @@ pub(super) fn remote_and_local(cx: &Context, measurement: &Measurement, time: Ti
 
 /// Whether the measurement has a point within `time`.
 pub(crate) async fn has_rows(cx: &Context, measurement: &Measurement, time: TimeRange) -> Result<bool> {
+    has_rows_where(cx, measurement, time, None).await
+}
+
+/// The same, in the tables that pass `filter`.
+pub(super) async fn has_rows_where(
+    cx: &Context,
+    measurement: &Measurement,
+    time: TimeRange,
+    filter: Option<Expr>,
+) -> Result<bool> {
     let ([remote, local], column) =
         (remote_and_local(cx, measurement, time), tree::time_column(measurement)?);
     // Any row is found soonest, but the last time of a remote file needs no download.
@@ -37,7 +47,7 @@ pub(crate) async fn has_rows(cx: &Context, measurement: &Measurement, time: Time
             continue;
         }
         let mut conditions = tree::given_time_bounds(measurement, time)?;
-        conditions.extend(condition::in_policy(measurement));
+        conditions.extend(condition::in_policy(measurement).into_iter().chain(filter.clone()));
         let query = tree::query(tree::select(measurement, vec![item], conditions), Vec::new(), false, limit);
         let batch = Batches::start(cx, measurement, query).await?.next_batch().await?;
         if batch.is_some_and(|batch| batch.columns().iter().any(|times| times.is_valid(0))) {
