@@ -202,6 +202,7 @@ impl Engine {
             now_ns: self.clock.now_ns(),
             is_postgres: false,
             load: None,
+            reads_all_policies: false,
         }
     }
 

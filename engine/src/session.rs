@@ -259,6 +259,8 @@ pub struct StatementContext {
     /// The load that the statement belongs to. Set on the PostgreSQL port and in Flight SQL, whose loads lose no row in a
     /// table without a declared key.
     pub load: Option<crate::load::Load>,
+    /// Whether a query reads all retention policies, whatever it names. The views that it reads decide by themselves.
+    pub reads_all_policies: bool,
 }
 
 impl StatementContext {
@@ -266,6 +268,12 @@ impl StatementContext {
     #[must_use]
     pub fn with_dialect(self, dialect: SqlDialect) -> Self {
         Self { dialect, ..self }
+    }
+
+    /// This context for a query that the server has built, and that must see every series.
+    #[must_use]
+    pub fn with_all_policies(self) -> Self {
+        Self { reads_all_policies: true, ..self }
     }
 
     pub(crate) fn is_standard(&self) -> bool {

@@ -55,7 +55,7 @@ impl Engine {
                 });
                 items.chain(&mut select.filter).for_each(|expr| rename(expr, column));
             }
-            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC));
+            let (session, cx) = (self.executor_session(), self.context(None, Zone::UTC).with_all_policies());
             match self.execute_parsed(&session, &cx, statement).await? {
                 Outcome::Rows(rows) => Ok(rows.query),
                 _ => Err(Error::internal("a query returned no result")),

@@ -117,7 +117,12 @@ impl Engine {
             ..Session::default()
         };
         self.queries
-            .discard(QueryRequest { query, relations: Relations { known }, session, bounds: None })
+            .discard(QueryRequest {
+                query,
+                relations: Relations { known, ..Relations::new() },
+                session,
+                bounds: None,
+            })
             .await
     }
 }

@@ -89,6 +89,7 @@ impl Streams {
             paused: false,
             epoch: 0,
             keep_changed_ns: 0,
+            reads_default_policy: false,
             progress: StreamProgress {
                 offsets,
                 backfill: create.fill_history.then(Backfill::default),

@@ -7,8 +7,8 @@
 //!
 //! <!-- For maintainers. Each module imports only those after it:
 //!
-//! 1. `tag_digest`, `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`, `integration`, `source`,
-//!    `stream`, `backup`, `unread`, `horizon`, `grant`: the objects that users create, and what executors exchange with the server.
+//! 1. `tag_index`, `tag_digest`, `newer_names`, `dead_letter`, `executor`, `source_pack`, `server_databases`, `alert`, `rules`,
+//!    `integration`, `source`, `stream`, `backup`, `unread`, `horizon`, `grant`: the objects that users create, and what executors exchange with the server.
 //! 2. `extension`, `number_text`, `retype`, `limits`, `placement`, `catalog`, `schema`, `options`, `table_keep`,
 //!    `policy`, `accepted_times`: databases and tables.
 //! 3. `mqtt`, `document`, `fields`, `secrets`, `partial`, `origin`, `sql_dialect`, `release`, `cluster_level`:
@@ -72,6 +72,7 @@ mod sql_dialect;
 pub mod stream;
 mod table_keep;
 pub mod tag_digest;
+pub mod tag_index;
 pub mod template;
 mod time;
 mod time_pattern;
@@ -106,7 +107,7 @@ pub use options::{CacheModel, DatabaseChange, DatabaseOptions, WalOptions, minut
 pub use origin::Origin;
 pub use partial::{Retry, VgroupOutcomes};
 pub use placement::vgroup_slot;
-pub use policy::{POLICY_TAG, Policies, RetentionPolicy};
+pub use policy::{ALL_POLICIES, POLICY_TAG, Policies, RetentionPolicy};
 pub use precision::Precision;
 pub use quoting::{quote_name, quote_text, split_qualified, unquote_name};
 pub use reason::ErrorReason;

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// The tag that holds the name of a table's retention policy.
 pub const POLICY_TAG: &str = "_rp";
 
+/// A condition of both SQL modes that always holds. It names the tag, so its query reads all policies.
+pub const ALL_POLICIES: &str = "(_rp IS NULL OR _rp IS NOT NULL)";
+
 const MINUTE_NS: u64 = 60_000_000_000;
 
 /// The stored policies of a database. A write can start a policy that is not among them.

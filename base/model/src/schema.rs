@@ -407,6 +407,12 @@ impl TableSchema {
         self.tags.iter().enumerate().find(|(_, c)| c.name == name)
     }
 
+    /// The tag that holds the retention policy of each table, once a point has named one.
+    #[must_use]
+    pub fn policy_tag(&self) -> Option<&ColumnDef> {
+        self.tag(crate::POLICY_TAG).map(|(_, tag)| tag).filter(|tag| tag.data_type.is_string())
+    }
+
     /// The `_rp` of all its tables: empty if it has no such tag, and `None` if they can differ.
     #[must_use]
     pub fn sole_policy(&self) -> Option<&'static str> {

@@ -56,6 +56,10 @@ pub struct Stream {
     /// from level 12 on, and it is 0 until then.
     #[serde(skip)]
     pub keep_changed_ns: i64,
+    /// Whether it reads the retention policies that its query would. Otherwise it reads all. The mnode sets it from level
+    /// 13 on.
+    #[serde(skip)]
+    pub reads_default_policy: bool,
 }
 
 impl Stream {

@@ -31,6 +31,7 @@ message!(
         epoch,
         progress,
         keep_changed_ns,
+        reads_default_policy,
     }
 );
 message!(

@@ -203,7 +203,8 @@ impl Import<'_> {
         if !is_complete
             && is_new_table
             && outcome.written > 0
-            && let Ok(Some(stored)) = self.target.count()
+            && let has_policies = job.plan.tags.iter().any(|tag| tag.column.name == ingest::RETENTION_POLICY)
+            && let Ok(Some(stored)) = self.target.count(has_policies)
         {
             outcome.repeats.count = outcome.written.saturating_sub(stored);
             is_complete = outcome.repeats.count == outcome.collisions.repeats;

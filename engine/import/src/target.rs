@@ -188,8 +188,9 @@ impl<'a> Target<'a> {
     }
 
     /// The number of rows; `None` if the user may write but not read.
-    pub fn count(&self) -> Result<Option<u64>> {
-        let rows = self.query_if_allowed(&format!("SELECT COUNT(*) FROM {}", self.name()))?;
+    pub fn count(&self, has_policies: bool) -> Result<Option<u64>> {
+        let filter = if has_policies { format!(" WHERE {}", model::ALL_POLICIES) } else { String::new() };
+        let rows = self.query_if_allowed(&format!("SELECT COUNT(*) FROM {}{filter}", self.name()))?;
         Ok(rows.and_then(|rows| rows.first()?.first()?.to_string().parse().ok()))
     }
 

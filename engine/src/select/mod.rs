@@ -4,6 +4,7 @@ mod granted_sources;
 mod information_schema;
 mod listing;
 mod numeric_text;
+mod policies;
 mod schemas;
 mod slips;
 mod table_notes;
@@ -25,6 +26,8 @@ use routing::{Admission, Location};
 use tokio::time::{Instant, sleep};
 
 pub use self::listing::Listing;
+use self::policies::Policies;
+pub(crate) use self::policies::is_topic_limited;
 pub use self::schemas::{ColumnDescription, RelationDescription, SchemaDescription, SchemaRequest};
 pub(crate) use self::slips::find_slips;
 pub(crate) use self::view_expansion::{Expansion, hidden_source};
@@ -93,11 +96,14 @@ impl Engine {
                     (outcome, None) => outcome,
                 }
             };
-            self.with_retries(session, cx, &query, Expansion::default, start).await
+            self.with_retries(session, cx, &query, Expansion::default, Policies::of(cx), start).await
         })
     }
 
     /// Starts a stream's query of its source, which reads within `bounds` instead of KEEP. It refuses a restricted user.
+    ///
+    /// With `bounds`, only `cx` decides whether it reads all retention policies, because a stream names the changed tables.
+    /// Without them it reads all.
     #[inline(never)]
     pub fn select_within<'a>(
         &'a self,
@@ -111,7 +117,9 @@ impl Engine {
                 let session = self.plan_session(session, cx);
                 self.queries.start(QueryRequest { query, relations, session, bounds: bounds.clone() })
             };
-            self.with_retries(session, cx, &query, Expansion::unrestricted, start).await
+            let is_limited = bounds.is_some() && !cx.reads_all_policies;
+            let policies = if is_limited { Policies::Default } else { Policies::All };
+            self.with_retries(session, cx, &query, Expansion::unrestricted, policies, start).await
         })
     }
 
@@ -122,6 +130,7 @@ impl Engine {
         cx: &StatementContext,
         query: &Query,
         expansion: fn() -> Expansion,
+        policies: Policies,
         attempt: impl Fn(Query, Relations) -> F,
     ) -> Result<T> {
         let (mut deadline, mut backoff) =
@@ -132,13 +141,18 @@ impl Engine {
         loop {
             let admission = if needs_catalog { Some(self.cache.admit().await?) } else { None };
             // This waits for leaders by itself, so its errors are final.
-            let relations = match self.relations_to_scan(session, cx, query, expansion()).await {
+            let mut relations = match self.relations_to_scan(session, cx, query, expansion()).await {
                 Ok(relations) => relations,
                 Err(error) => return Err(explain_failure(admission, error).await),
             };
-            let outcome = match admission.map_or(Ok(()), |admission| admission.check()) {
+            let mut prepared = admission.map_or(Ok(()), |admission| admission.check());
+            policies.limit(query, &mut relations);
+            if prepared.is_ok() && policies::is_limited(&relations) {
+                prepared = policies::lift_where_empty(self, session, cx, &mut relations).await;
+            }
+            let outcome = match prepared {
                 Ok(()) => attempt(query.clone(), relations).await,
-                Err(outdated) => Err(outdated),
+                Err(error) => Err(error),
             };
             let error = match outcome {
                 Ok(value) => return Ok(value),
@@ -179,7 +193,7 @@ impl Engine {
                     )
                     .await?
             {
-                return Ok(Relations { known: vec![(child.table.clone(), table)] });
+                return Ok(Relations { known: vec![(child.table.clone(), table)], ..Relations::new() });
             }
             let mut relations =
                 self.expand_relations(session, cx, query, Purpose::Read, &mut expansion).await?;
@@ -224,7 +238,7 @@ impl Engine {
                 let outcome = Outcome::text([("QUERY_PLAN", lines(false, query, relations).await?)])?;
                 Ok(outcome.with_rows_note("the query has run, but its metrics need READ on the whole table"))
             };
-            self.with_retries(session, cx, &query, Expansion::default, explain).await
+            self.with_retries(session, cx, &query, Expansion::default, Policies::of(cx), explain).await
         })
     }
 

@@ -9,29 +9,20 @@ pub(super) fn table_notes(query: &Query, relations: &Relations) -> Vec<String> {
     let [(_, relation)] = relations.known.as_slice() else { return Vec::new() };
     let Some(schema) = relation.schema() else { return Vec::new() };
     let all = query.mentions();
-    let mut notes = Vec::from_iter(policies_note(query, &all, relation));
+    let mut notes = Vec::from_iter(policy_name_note(query, relation));
     if all.calls.iter().any(|(function, _)| is_counter(function)) {
         notes.extend(skipped_readings_note(&all, &query.mentions_in_conditions(), schema));
     }
     notes
 }
 
-/// InfluxQL reads one retention policy, and a rollup often has the names of its source.
-fn policies_note(query: &Query, all: &Mentions, relation: &Relation) -> Option<String> {
+fn policy_name_note(query: &Query, relation: &Relation) -> Option<String> {
     let RelationKind::Stable(stable) = &relation.kind else { return None };
-    let options = &relation.database.options;
-    stable.schema.tag(POLICY_TAG)?;
-    let untagged = options.default_policy_name();
-    let fault = if query.word_compared_with(POLICY_TAG).is_some_and(|name| name == untagged) {
-        format!("no row has {POLICY_TAG} = '{untagged}'")
-    } else if options.policies.list.len() > 1 && !all.calls.is_empty() && !all.columns.contains(POLICY_TAG) {
-        "the query reads all retention policies together".to_owned()
-    } else {
-        return None;
-    };
-    Some(format!(
-        "{fault}: select the policy {untagged} with {POLICY_TAG} IS NULL, and another with {POLICY_TAG} = 'name'"
-    ))
+    stable.schema.policy_tag()?;
+    let untagged = relation.database.options.untagged_policy_name();
+    (query.word_compared_with(POLICY_TAG)? == untagged).then(|| {
+        format!("no row has {POLICY_TAG} = '{untagged}': select that policy with {POLICY_TAG} IS NULL")
+    })
 }
 
 fn skipped_readings_note(all: &Mentions, conditions: &Mentions, schema: &TableSchema) -> Option<String> {

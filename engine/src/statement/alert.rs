@@ -10,7 +10,7 @@ use query::source::{RelationKind, ScanColumn};
 use query::topic::{CompiledTopic, alert_filter};
 
 use crate::engine::Engine;
-use crate::select::Purpose;
+use crate::select::{Purpose, is_topic_limited};
 use crate::session::{Session, StatementContext};
 use crate::topic_status::schema_json;
 
@@ -63,7 +63,11 @@ impl Engine {
             if let Some((_, at)) = create.column {
                 compiled = compiled.for_alert(alert).map_err(|error| error.with_place(at.0))?;
             }
-            let sql = compiled.definition().sql.clone();
+            let mut definition = compiled.definition().clone();
+            if let Some(query) = definition.select()? {
+                definition.reads_default_policy =
+                    is_topic_limited(self, session, cx, &query, &relation).await?;
+            }
             let columns = compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type));
             Ok(TopicSpec {
                 name: format!("{TOPIC_PREFIX}{name}"),
@@ -71,9 +75,9 @@ impl Engine {
                 database,
                 kind: TopicKind::Query { of_stable: matches!(relation.kind, RelationKind::Stable(_)) },
                 meta: TopicMeta::Without,
-                sql,
+                sql: definition.sql.clone(),
                 schema_json: Some(schema_json(columns)),
-                definition: serde_json::to_string(compiled.definition()).map_err(Error::internal)?,
+                definition: serde_json::to_string(&definition).map_err(Error::internal)?,
             })
         })
     }

@@ -39,7 +39,7 @@ pub(super) enum Keys<'a> {
 
 impl<'a> RowCopier<'a> {
     pub(super) fn new(engine: &'a Engine, session: &Session, database: &Arc<DatabaseInfo>) -> Self {
-        let cx = engine.context(Some(database.name.clone()), Zone::UTC);
+        let cx = engine.context(Some(database.name.clone()), Zone::UTC).with_all_policies();
         Self { engine, session: session.without_block(), database: Arc::clone(database), cx }
     }
 

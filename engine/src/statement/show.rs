@@ -165,7 +165,7 @@ impl Engine {
                     ]);
                 }
             };
-            self.select(session, cx, listing.into_query()).await
+            self.select(session, &cx.clone().with_all_policies(), listing.into_query()).await
         })
     }
 

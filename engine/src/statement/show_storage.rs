@@ -135,7 +135,8 @@ impl Engine {
     ) -> Result<u64> {
         let sql =
             format!("SELECT COUNT(*) FROM {}.{}", quote_name(cx.database_of(name)?), quote_name(&name.name));
-        let Outcome::Rows(rows) = self.select(session, cx, parse_query(&sql)?).await? else {
+        let cx = cx.clone().with_all_policies();
+        let Outcome::Rows(rows) = self.select(session, &cx, parse_query(&sql)?).await? else {
             return Err(Error::internal("a query has no result"));
         };
         let batches = rows.query.collect().await?;

@@ -15,7 +15,7 @@ use routing::MetadataChange;
 use super::alert::check_topic_name;
 use crate::engine::Engine;
 use crate::execution::outcome::Outcome;
-use crate::select::Purpose;
+use crate::select::{Purpose, is_topic_limited};
 use crate::session::{Session, StatementContext};
 use crate::topic_status::schema_json;
 
@@ -122,13 +122,14 @@ impl Engine {
         let named = relations_named(query);
         let name = named.first().ok_or_else(|| Error::of(Code::InvalidTopicQuery))?;
         let relation = relations.get(name)?;
+        let reads_default_policy = is_topic_limited(self, session, cx, query, relation).await?;
         Ok(QueryTopic {
             database: relation.database.name.clone(),
             of_stable: matches!(relation.kind, RelationKind::Stable(_)),
             schema_json: schema_json(
                 compiled.columns().iter().map(|column| (column.name.as_str(), column.data_type)),
             ),
-            definition: compiled.definition().clone(),
+            definition: TopicDefinition { reads_default_policy, ..compiled.definition().clone() },
         })
     }
 }

@@ -304,7 +304,8 @@ impl Engine {
                 select.from = Some(deletion.from.clone());
                 select.filter.clone_from(&deletion.filter);
             }
-            let Outcome::Rows(result) = self.select(session, cx, query).await? else {
+            let cx = cx.clone().with_all_policies();
+            let Outcome::Rows(result) = self.select(session, &cx, query).await? else {
                 return Err(invariant::broken("a query returns rows"));
             };
             let batches = result.query.collect().await?;

@@ -99,7 +99,7 @@ impl Context {
     /// Runs a statement of the dialect in the user's session. `zone` is that of its windows.
     pub fn execute(&self, statement: Statement, zone: Zone) -> BoxFuture<'_, Result<Outcome>> {
         Box::pin(async move {
-            let cx = self.engine.context(None, zone);
+            let cx = self.engine.context(None, zone).with_all_policies();
             match statement {
                 Statement::Query(query) if self.reads_expired => {
                     let bounds = Some(Arc::new(ScanBounds::within(TimeRange::ALL)));

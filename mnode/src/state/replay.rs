@@ -16,4 +16,9 @@ impl MnodeState {
     pub(super) fn has_stream_horizons(&self) -> bool {
         self.cluster.level.is_some_and(|level| level.number() >= 12)
     }
+
+    /// False for records from before level 13, whose views and streams read all retention policies.
+    pub(super) fn has_default_policy_readers(&self) -> bool {
+        self.cluster.level.is_some_and(|level| level.number() >= 13)
+    }
 }

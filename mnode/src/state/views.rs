@@ -90,7 +90,8 @@ impl MnodeState {
         let view = View {
             definition: spec.definition.clone(),
             creator: by.to_owned(),
-            create_time_ns: time_ns, reads_default_policy: self.has_default_policy_readers(),
+            create_time_ns: time_ns,
+            reads_default_policy: self.has_default_policy_readers(),
             has_local_days: self.level().has(Feature::LocalDays),
         };
         self.catalog_mut().edit_database(id, |database| {

@@ -257,6 +257,12 @@ pub fn evaluate(expr: &dyn PhysicalExpr, batch: &RecordBatch) -> DfResult<ArrayR
     catch_panic(|| expr.evaluate(batch)?.into_array(batch.num_rows()))
 }
 
+/// Whether a table has no retention policy in the text column `tag`, or the one called `default`.
+pub fn in_default_policy(tag: &str, default: &str) -> Expr {
+    let tag = || Expr::Column(Column::new_unqualified(tag));
+    tag().is_null().or(tag().eq(lit(""))).or(tag().eq(lit(default)))
+}
+
 /// Ticks as an Arrow scalar.
 pub(crate) fn timestamp_scalar(ticks: Option<i64>, precision: Precision) -> ScalarValue {
     match precision {

@@ -158,6 +158,8 @@ impl RelationKind {
 pub struct Relations {
     /// Each name with its relation.
     pub known: Vec<(ObjectName, Relation)>,
+    /// The super tables of which the query reads only the children without `_rp`, and those of the default retention policy.
+    pub in_default_policy: Vec<TableUid>,
 }
 
 impl Relations {
@@ -177,6 +179,16 @@ impl Relations {
     pub fn get(&self, name: &ObjectName) -> Result<&Relation> {
         let found = self.known.iter().find(|(n, _)| n == name).map(|(_, r)| r);
         found.ok_or_else(|| no_table(Code::TableNotExist, name))
+    }
+
+    /// The tag `_rp` of `relation` and the name of the default policy, if it is [read in that](Self::in_default_policy).
+    #[must_use]
+    pub fn default_policy(&self, relation: &Relation) -> Option<(ColumnId, String)> {
+        let RelationKind::Stable(stable) = &relation.kind else { return None };
+        if !self.in_default_policy.contains(&stable.uid) {
+            return None;
+        }
+        Some((stable.schema.policy_tag()?.id, relation.database.options.default_policy_name().to_owned()))
     }
 
     /// Splits the vnodes of super tables that have fewer of them than `parallelism`, so that each core has one to scan.
@@ -232,7 +244,8 @@ impl Relations {
             };
             Relation { database: Arc::clone(&relation.database), kind, vnodes: vnodes.collect() }
         };
-        Self { known: self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect() }
+        let known = self.known.iter().map(|(name, relation)| (name.clone(), bare(relation))).collect();
+        Self { known, in_default_policy: self.in_default_policy.clone() }
     }
 
     /// The vnodes of a relation, or of one child of it. `None` if the query does not read it.
@@ -244,6 +257,7 @@ impl Relations {
     pub fn is_plan_compatible(&self, other: &Self) -> bool {
         let pairs = self.known.iter().zip(&other.known);
         self.known.len() == other.known.len()
+            && self.in_default_policy == other.in_default_policy
             && pairs.into_iter().all(|((name, relation), (other_name, other))| {
                 name == other_name
                     && relation.vnodes.len() == other.vnodes.len()

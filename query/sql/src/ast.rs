@@ -12,6 +12,7 @@ mod materialized_view;
 mod mentions;
 mod mqtt;
 mod number_uses;
+mod policies;
 mod query;
 mod rejected;
 mod rewrite;

@@ -26,7 +26,7 @@ pub(super) fn add_placeholders(cx: &Context<'_>, input: &mut SelectInput<'_>) ->
         return Ok(None);
     }
     let number = cx.unique();
-    let (provider, children) = relation_table(cx.relations.get(name)?, number, Reading::Children)?;
+    let (provider, children) = relation_table(cx, cx.relations.get(name)?, number, Reading::Children)?;
     let mut list = LogicalPlanBuilder::scan(format!("r{number}"), provider_as_source(provider), None)
         .and_then(LogicalPlanBuilder::build)
         .map_err(from_datafusion)?;

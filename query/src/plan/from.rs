@@ -36,7 +36,7 @@ pub(super) fn plan_table(
     let relation = cx.relations.get(name)?;
     let alias: Arc<str> = alias.unwrap_or(&name.name).into();
     let number = cx.unique();
-    let (provider, mut table) = relation_table(relation, number, reading)?;
+    let (provider, mut table) = relation_table(cx, relation, number, reading)?;
     cx.vnodes.set(cx.vnodes.get().max(relation.vnodes.len()));
     table.alias = Some(alias);
     let qualifier = format!("r{number}");
@@ -53,6 +53,7 @@ pub(super) fn plan_table(
 
 /// The relation as a table of DataFusion, under column names that end in `number`.
 pub(super) fn relation_table(
+    cx: &Context<'_>,
     relation: &Relation,
     number: usize,
     reading: Reading,
@@ -61,7 +62,8 @@ pub(super) fn relation_table(
         return system_table(batch, number);
     }
     let (source, table) = vnode_table(relation, number, reading)?;
-    Ok((Arc::new(source), table))
+    let default_policy = cx.relations.default_policy(relation);
+    Ok((Arc::new(VnodeTable { default_policy, ..source }), table))
 }
 
 /// A relation of vnodes as a table, under column names that end in `number`.
@@ -111,6 +113,7 @@ pub(super) fn vnode_table(
         single: kind.is_single(),
         key: schema.key().map(|key| key.id),
         tag_ids: schema.tags.iter().map(|t| t.id).collect(),
+        default_policy: None,
     };
     let rows = reading == Reading::Rows;
     let table = ScopeTable {

@@ -6,12 +6,13 @@ use arrow::array::{Array, AsArray, BooleanArray};
 use arrow::record_batch::{RecordBatch, RecordBatchOptions};
 use arrow_schema::{DataType as Arrow, Field, Schema, SchemaRef};
 use compute::error::from_datafusion;
-use compute::expr::physical_expr;
+use compute::expr::{in_default_policy, physical_expr};
 use compute::function::{self, json};
 use compute::source::{RelationKind, ScanColumn};
 use datafusion::common::DFSchema;
-use datafusion::logical_expr::Expr as DfExpr;
+use datafusion::logical_expr::{Expr as DfExpr, Operator};
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::BinaryExpr;
 use model::alert::Alert;
 use model::{Code, Error, Result, SqlDialect, TableSchema};
 use sql::ast::{Expr, ObjectName, Query, Select, SetExpr, StandardQuery, TableRef};
@@ -97,6 +98,28 @@ impl CompiledTopic {
             column.data_type = new_type(column).unwrap_or(column.data_type);
         }
         Self::compile(definition).map(Some)
+    }
+
+    /// This topic without the children of other retention policies than `default`; `None` if it reads all that `schema` can
+    /// have. The table usually gets its tag `_rp` after the topic was created, so the statement cannot have this condition.
+    pub fn in_policy(&self, schema: &TableSchema, default: &str) -> Result<Option<Self>> {
+        const POLICY: &str = "#policy";
+        let Some(tag) = schema.policy_tag().filter(|_| self.definition.reads_default_policy) else {
+            return Ok(None);
+        };
+        let mut topic = self.clone();
+        let field = Arc::new(Field::new(POLICY, Arrow::Utf8, true));
+        topic.input =
+            Arc::new(Schema::new(Vec::from_iter(self.input.fields().iter().cloned().chain([field]))));
+        topic.columns.push(ScanColumn::Tag(tag.id));
+        let df_schema = DFSchema::try_from(Arc::clone(&topic.input)).map_err(from_datafusion)?;
+        let mut filter =
+            physical_expr(&in_default_policy(POLICY, default), &df_schema).map_err(from_datafusion)?;
+        if let Some(own) = topic.filter.take() {
+            filter = Arc::new(BinaryExpr::new(filter, Operator::And, own));
+        }
+        topic.filter = Some(filter);
+        Ok(Some(topic))
     }
 
     fn compiled(definition: TopicDefinition, query: &Query) -> Result<Self> {

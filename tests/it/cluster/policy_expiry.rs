@@ -1,14 +1,21 @@
-//! The durations of retention policies apply to SQL, streams and splits, and the tools that copy a database name them.
+//! The durations of retention policies apply to SQL, streams and splits, and the tools that copy a database name them. New
+//! readers leave out rollups.
 
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use model::ALL_POLICIES;
 
 use super::post;
 use crate::support::{Server, connect, number, tidemark, wait_for};
 
 const DAY_S: u64 = 86_400;
 
+fn answer(server: &Server, text: &str) -> String {
+    post(server, &format!("/query?db=d&q={}", text.replace(' ', "+")), "")
+}
+
 fn influxql(server: &Server, text: &str) {
-    let response = post(server, &format!("/query?db=d&q={}", text.replace(' ', "+")), "");
+    let response = answer(server, text);
     assert!(response.contains("statement_id") && !response.contains("\"error\""), "{text}: {response}");
 }
 
@@ -43,7 +50,7 @@ fn with_two_policies() -> Server {
 #[test]
 fn each_policy_refuses_and_loses_only_its_own_rows() {
     let server = with_two_policies();
-    server.sql("CREATE TABLE d.t (ts TIMESTAMP, v INT); INSERT INTO d.t VALUES (NOW - 60d, 60) (NOW, 0)");
+    server.sql("CREATE TABLE d.t (`_ts` TIMESTAMP, v INT); INSERT INTO d.t VALUES (NOW - 60d, 60) (NOW, 0)");
     assert!(server.sql_error("INSERT INTO d.t VALUES (NOW - 91d, 91)").contains("retention policy autogen"));
     server.sql("FLUSH DATABASE d");
     let vgroup = rows(&server, "SELECT vgroup_id FROM information_schema.ins_vgroups WHERE db_name = 'd'");
@@ -79,7 +86,8 @@ async fn a_stream_keeps_the_results_of_one_policy_and_still_updates_those_of_a_l
     server.sql(
         "CREATE DATABASE totals VGROUPS 1 PRECISION 'ns'; FLUSH DATABASE d; \
          CREATE STREAM daily TRIGGER AT_ONCE IGNORE EXPIRED 0 IGNORE UPDATE 0 FILL_HISTORY 1 INTO totals.days AS \
-           SELECT _wstart AS ts, COUNT(*) AS n FROM d.m PARTITION BY tbname INTERVAL(1d)",
+           SELECT _wstart AS ts, COUNT(*) AS n FROM d.m WHERE _rp IS NULL OR _rp = 'year' \
+           PARTITION BY tbname INTERVAL(1d)",
     );
     let has_total =
         async |expected| number(&connection, "SELECT COUNT(*) FROM totals.days").await == expected;
@@ -88,7 +96,7 @@ async fn a_stream_keeps_the_results_of_one_policy_and_still_updates_those_of_a_l
     influxql(&server, "ALTER RETENTION POLICY autogen ON d DURATION 10d");
     server.sql("TRIM DATABASE d");
     influxql(&server, "ALTER RETENTION POLICY autogen ON d DURATION 90d");
-    assert_eq!(rows(&server, "SELECT COUNT(*) FROM d.m"), "4");
+    assert_eq!(rows(&server, &format!("SELECT COUNT(*) FROM d.m WHERE {ALL_POLICIES}")), "4");
 
     // The first of these windows is final, and the second is not.
     write(&server, "autogen", &[40]);
@@ -113,6 +121,67 @@ fn an_export_and_a_replica_name_the_policies_and_shorten_nothing() {
     let output = replicate.args(["--topic", "all_of_d", "--until-end"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains(listed), "{output:?}");
     for database in ["imported", "d"] {
-        assert_eq!(rows(&target, &format!("SELECT COUNT(*) FROM {database}.m")), "7");
+        assert_eq!(rows(&target, &format!("SELECT COUNT(*) FROM {database}.m WHERE {ALL_POLICIES}")), "7");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_a_topic_and_an_alert_do_not_take_a_later_rollup_for_readings() {
+    let server = Server::start();
+    let connection = connect(&server).await;
+    server.sql("CREATE DATABASE d VGROUPS 1 PRECISION 'ns'");
+    influxql(&server, "CREATE RETENTION POLICY year ON d DURATION 365d REPLICATION 1");
+    write(&server, "", &[2]);
+    server.sql(
+        "USE d; CREATE MATERIALIZED VIEW daily AS SELECT _wstart AS ts, COUNT(*) AS n FROM m INTERVAL(1d); \
+         CREATE TOPIC readings AS SELECT v FROM m; CREATE ALERT quiet ON m WHEN NO DATA FOR 1s",
+    );
+    write(&server, "year", &[2, 20]);
+    // Its result shows that the readers have passed the rollup.
+    write(&server, "", &[5]);
+
+    wait_for("the view", || async { number(&connection, "SELECT COUNT(*) FROM d.daily").await == 2 }).await;
+    assert_eq!(rows(&server, "SELECT n FROM d.daily"), "1 1");
+    let args =
+        ["readings", "-g", "g", "--from", "earliest", "--limit", "2", "--timeout", "60s", "-o", "json"];
+    let delivered = String::from_utf8(server.run("subscribe", &args).stdout).unwrap();
+    assert!(delivered.contains(r#""v":5"#) && !delivered.contains(r#""v":20"#), "{delivered}");
+    let alarms = "SELECT COUNT(*) FROM _executor.alarms";
+    wait_for("the alarm", || async { number(&connection, alarms).await > 0 }).await;
+    assert!(!server.sql("SHOW ALARMS").contains("year"));
+}
+
+#[test]
+fn a_policy_does_not_delete_the_rows_of_tables_from_sql() {
+    const SHORTEN: &str = "ALTER RETENTION POLICY autogen ON d DURATION 10d";
+    const DROP: &str = "DROP RETENTION POLICY autogen ON d";
+    let server = with_two_policies();
+    server.sql(
+        "USE d; CREATE STABLE s (ts TIMESTAMP, v INT) TAGS (k INT); CREATE TABLE n (ts TIMESTAMP, v INT); \
+         INSERT INTO s1 USING s TAGS (1) VALUES (NOW - 30d, 1) n VALUES (NOW - 30d, 1)",
+    );
+    let assert_refused = |statement: &str, table: &str| {
+        let refusal = answer(&server, statement);
+        assert!(refusal.contains(&format!("the table {table},")) && refusal.contains("KEEP"), "{refusal}");
+    };
+    assert_refused(DROP, "s");
+    influxql(&server, "ALTER RETENTION POLICY autogen ON d DURATION 40d");
+    for (table, remedy) in [("s", "ALTER TABLE d.s1 KEEP 90d"), ("n", "ALTER TABLE d.n KEEP 90d")] {
+        assert_refused(SHORTEN, table);
+        server.sql(remedy);
+    }
+    influxql(&server, SHORTEN);
+    influxql(&server, "DROP RETENTION POLICY year ON d");
+    assert_eq!(rows(&server, "SELECT v FROM d.s UNION ALL SELECT v FROM d.n"), "1 1");
+    server.sql("DELETE FROM d.s");
+    influxql(&server, DROP);
+}
+
+#[test]
+fn a_measurement_of_another_policy_does_not_decide_the_type_of_a_field() {
+    let server = with_two_policies();
+    post(&server, "/write?db=d", r#"kind_a v="text""#);
+    post(&server, "/write?db=d&rp=year", "kind_b v=1.5");
+    let selected = answer(&server, "SELECT v FROM /kind/");
+    assert!(selected.contains(r#","text"]"#), "{selected}");
 }

@@ -26,6 +26,9 @@ const STATEMENTS_WITH_NEW_COLUMNS: [&str; 6] = [
 const STATEMENTS_ON_COUNTERS: [&str; 2] =
     ["SELECT ts, used, increased FROM billed_", "SELECT message, CAST(final_until AS BIGINT) FROM"];
 
+/// This statement read all retention policies when it was recorded.
+const STATEMENT_ON_ALL_POLICIES: &str = "SELECT tbname, v FROM sampled_";
+
 /// Name suffixes in a fixture: what is in the snapshot and checkpoints, and what is in the logs.
 pub const ROUNDS: [&str; 2] = ["a", "b"];
 
@@ -88,7 +91,11 @@ impl Fixture {
 
 fn assert_answer(server: &Server, case: &str) {
     let mut recorded = case.lines();
-    let args: Vec<_> = recorded.next().unwrap().split('\t').collect();
+    let mut command = recorded.next().unwrap().to_owned();
+    if command.contains(STATEMENT_ON_ALL_POLICIES) {
+        command = format!("{command} WHERE {}", model::ALL_POLICIES);
+    }
+    let args: Vec<_> = command.split('\t').collect();
     let output = server.run(args[0], &args[1..]);
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     let stdout = String::from_utf8(output.stdout).unwrap();

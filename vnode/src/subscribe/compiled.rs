@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use model::{Code, DataType, Error, Result, SchemaVersion, TableSchema, TableUid, TopicId};
+use model::{Code, DataType, DatabaseOptions, Error, Result, SchemaVersion, TableSchema, TableUid, TopicId};
 use parking_lot::Mutex;
 use query::source::ScanColumn;
 use query::topic::{ChildFilter, CompiledTopic, Failures, TopicColumn, TopicTable};
@@ -137,17 +137,25 @@ fn read(definition: &TopicDefinition) -> Result<query::topic::TopicDefinition> {
 
 /// Compiled topics of a vnode.
 #[derive(Debug, Default)]
-pub(crate) struct TopicCache(Mutex<HashMap<TopicId, CachedTopic>>);
+pub(crate) struct TopicCache {
+    topics: Mutex<HashMap<TopicId, CachedTopic>>,
+    /// The name of the database's default retention policy.
+    default_policy: Mutex<Arc<str>>,
+}
 
 #[derive(Clone, Debug)]
 struct CachedTopic {
     /// With the types in the definition.
     declared: Arc<Compiled>,
-    /// With the types of the last schema that a reader has seen.
-    current: Option<(SchemaVersion, Arc<Compiled>)>,
+    /// For the last schema and default retention policy that a reader has seen.
+    current: Option<(SchemaVersion, Arc<str>, Arc<Compiled>)>,
 }
 
 impl TopicCache {
+    pub(crate) fn set_options(&self, options: &DatabaseOptions) {
+        *self.default_policy.lock() = options.default_policy_name().into();
+    }
+
     /// Returns the topic for a reader. A query is compiled for the types that its columns have now, which `schema_of` looks
     /// up. It can read the records that were applied before that.
     pub(super) fn get(
@@ -158,7 +166,10 @@ impl TopicCache {
         let CachedTopic { declared, current } = self.cached(definition)?;
         let Source::Query(query) = &declared.source else { return Ok(declared) };
         let Some(schema) = schema_of(query.owner()) else { return Ok(declared) };
-        if let Some((_, current)) = current.filter(|(version, _)| *version == schema.version) {
+        let policy = Arc::clone(&*self.default_policy.lock());
+        if let Some((.., current)) =
+            current.filter(|(version, known, _)| *version == schema.version && *known == policy)
+        {
             return Ok(current);
         }
         let retyped = query.topic.retyped(&schema).map_err(|error| {
@@ -168,32 +179,31 @@ impl TopicCache {
             )
             .hint("a column has changed its type: use RELOAD TOPIC to update the query")
         })?;
-        let current = match retyped {
-            Some(topic) => {
-                let (retyped_for, source) = (Some(schema.version), QueryTopic::source(topic));
-                Arc::new(Compiled {
-                    retyped_for,
-                    source,
-                    failures: Arc::clone(&declared.failures),
-                    ..*declared
-                })
-            }
+        let retyped_for = retyped.is_some().then_some(schema.version);
+        let in_policy = retyped.as_ref().unwrap_or(&query.topic).in_policy(&schema, &policy)?;
+        let current = match in_policy.or(retyped) {
+            Some(topic) => Arc::new(Compiled {
+                retyped_for,
+                source: QueryTopic::source(topic),
+                failures: Arc::clone(&declared.failures),
+                ..*declared
+            }),
             None => Arc::clone(&declared),
         };
-        let cached = CachedTopic { declared, current: Some((schema.version, Arc::clone(&current))) };
-        self.0.lock().insert(definition.id, cached);
+        let cached = CachedTopic { declared, current: Some((schema.version, policy, Arc::clone(&current))) };
+        self.topics.lock().insert(definition.id, cached);
         Ok(current)
     }
 
     /// Compiles the topic if this version of the definition is not cached.
     fn cached(&self, definition: &TopicDefinition) -> Result<CachedTopic> {
-        if let Some(cached) = self.0.lock().get(&definition.id)
+        if let Some(cached) = self.topics.lock().get(&definition.id)
             && cached.declared.definition_version == definition.definition_version
         {
             return Ok(cached.clone());
         }
         let cached = CachedTopic { declared: Arc::new(Compiled::of(definition)?), current: None };
-        self.0.lock().insert(definition.id, cached.clone());
+        self.topics.lock().insert(definition.id, cached.clone());
         Ok(cached)
     }
 
@@ -237,6 +247,6 @@ impl TopicCache {
     }
 
     pub(super) fn forget(&self, id: TopicId) {
-        self.0.lock().remove(&id);
+        self.topics.lock().remove(&id);
     }
 }

@@ -125,7 +125,8 @@ async fn count_rows(engine: &Engine, source: Arc<dyn VnodeSource>, sql: &str) ->
     let Statement::Query(query) = parse_with(sql, &options)? else { panic!("{sql}") };
     let kind = RelationKind::Stable(Arc::new(meter()));
     let relation = Relation { database: Arc::new(database(1)), kind, vnodes: vec![source] };
-    let relations = Relations { known: vec![(relations_named(&query).remove(0), relation)] };
+    let relations =
+        Relations { known: vec![(relations_named(&query).remove(0), relation)], ..Relations::new() };
     let request = QueryRequest { query: *query, relations, session: Session::default(), bounds: None };
     Ok(engine.answer(request).await?.collect().await?.iter().map(RecordBatch::num_rows).sum())
 }

@@ -206,6 +206,7 @@ impl Vnode {
             let compactor = Compactor::start(Arc::clone(&replica), Arc::clone(&checkpoints));
             let cache_loader = LastCacheLoader::start(Arc::clone(&replica));
             let (topics, tracker) = (Arc::<TopicCache>::default(), Arc::new(ReadTracker::new(vgroup)));
+            topics.set_options(&replica.database().options);
             let unread = UnreadSearch {
                 replica: Arc::clone(&replica),
                 topics: Arc::clone(&topics),
@@ -260,10 +261,12 @@ impl Vnode {
         self.replica.database()
     }
 
-    /// Applies changes to KEEP, also that of tables, and to BUFFER, CACHEMODEL, CACHESIZE, SS_KEEPLOCAL and the WAL_* options.
+    /// Applies changes to KEEP, also that of tables, to retention policies, and to BUFFER, CACHEMODEL, CACHESIZE,
+    /// SS_KEEPLOCAL and the WAL_* options.
     pub fn alter(&self, database: Arc<DatabaseInfo>) {
         self.replica.state.write().store.set_options(&database.options);
         self.replica.group.alter(&database.options.wal);
+        self.topics.set_options(&database.options);
         self.replica.proposer.set_database(database);
         self.maintenance.wake();
     }

@@ -121,7 +121,7 @@ impl Attempt {
         } else {
             seed(engine, definition.topic.database, &mut self.evaluator).await?;
             if std::mem::take(&mut self.is_unlisted) {
-                let tables = list_tables(engine, definition, self.evaluator.needs_tags()).await?;
+                let tables = list_tables(engine, definition, self.needs_tags()).await?;
                 self.evaluator.set_tables(&tables, engine.clock().now_ns())?;
             }
         }
@@ -154,8 +154,11 @@ impl Attempt {
         Need::new(&self.task.definition, &self.evaluator.required())
     }
 
+    /// The rows of other retention policies never arrive, so NO DATA must not wait for them.
     pub fn needs_tags(&self) -> bool {
+        let definition = &*self.task.definition;
         self.evaluator.needs_tags()
+            || (definition.source.reads_default_policy && definition.alert.is_no_data())
     }
 
     pub fn follow_layout(&mut self, layout: &Arc<DatabaseInfo>) {
@@ -272,6 +275,12 @@ impl Attempt {
         let definition = &*self.task.definition;
         for change in &record.changes {
             match change {
+                Change::Created(name) | Change::Table { name, dropped: false }
+                    if definition.source.reads_default_policy
+                        && chunk.in_other_policies.contains(&**name) =>
+                {
+                    self.evaluator.drop_table(name, version, received_ns);
+                }
                 Change::Created(name) | Change::Table { name, dropped: false } => {
                     match (self.evaluator.needs_tags(), chunk.tags.get(&**name)) {
                         (false, _) => self.evaluator.set_table(name, &[], version, received_ns)?,

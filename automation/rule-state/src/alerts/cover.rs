@@ -1,7 +1,8 @@
 //! Chooses the topics through which all alerts of a table get their rows. Does no I/O.
 //!
 //! An alert's topic delivers every row, with the columns and tags that its own condition reads. So a few topics have all
-//! that the alerts need. The topic of an alert on a child table has only that child's rows.
+//! that the alerts need. The topic of an alert on a child table has only that child's rows. That of an alert on the
+//! default retention policy lacks the rows of the other policies.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,8 +22,10 @@ pub(super) struct Need {
 
 /// The topics to read for a set of alerts.
 pub(super) struct Cover {
-    /// For the alerts on the super or normal table, and those on a child that need nothing else. It may be empty.
+    /// For the alerts on all of the super or normal table, and those on a child that need nothing else. It may be empty.
     pub all: Vec<Need>,
+    /// For the alerts on the super table's default retention policy. It may be empty.
+    pub default_policy: Vec<Need>,
     /// For the alerts on the other children, by name. They are read only if the child has rows.
     pub children: BTreeMap<String, Vec<Need>>,
     /// Set if all alerts watch this child.
@@ -46,9 +49,11 @@ impl Cover {
         let targets = BTreeSet::from_iter(needs.iter().map(|need| need.definition.child));
         let only_child = targets.first().copied().flatten().filter(|_| targets.len() == 1);
         let (mut all, mut children) = (Vec::new(), BTreeMap::<String, Vec<Need>>::new());
+        let mut default_policy = Vec::new();
         for need in needs {
             match need.definition.child {
                 Some(_) => children.entry(need.definition.alert.table.clone()).or_default().push(need),
+                None if need.definition.source.reads_default_policy => default_policy.push(need),
                 None => all.push(need),
             }
         }
@@ -58,7 +63,8 @@ impl Cover {
         for needs in children.values_mut() {
             *needs = fewest(std::mem::take(needs), |need| &need.columns);
         }
-        Self { all, children, only_child, needs_tags }
+        let default_policy = fewest(default_policy, |need| &need.columns);
+        Self { all, default_policy, children, only_child, needs_tags }
     }
 }
 

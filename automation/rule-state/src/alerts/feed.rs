@@ -16,7 +16,7 @@ use vnode::changes::{Change, ChangeBatch, ChangeRecord, ChangesRequest};
 use super::cover::Cover;
 use super::definition::Definition;
 use super::rows::Rows;
-use super::tables::{Tables, look_up_tags};
+use super::tables::{Tables, in_other_policies, look_up_tags};
 use super::topic_rows::{Fault, RowReader};
 use super::uptime::STALL;
 
@@ -46,8 +46,11 @@ pub(super) struct Chunk {
     pub events: Vec<ChangeRecord>,
     /// The present tags of the tables that those create or change, if an alert needs them.
     pub tags: Tables,
+    /// Those of `tags` that are not in the default retention policy.
+    pub in_other_policies: BTreeSet<String>,
     cover: Arc<Cover>,
     all: Option<Rows>,
+    default_policy: Option<Rows>,
     children: BTreeMap<String, Rows>,
 }
 
@@ -64,10 +67,11 @@ impl Request {
         batch.records.retain(|record| record.changes != [Change::PowerLoss]);
         shorten(&mut batch, self.rows_max);
         let mut reader = RowReader { engine, vnode: &*vnode, records: &batch.records, has_loss: batch.lost };
-        let (mut all, mut children) = (None, BTreeMap::new());
+        let (mut all, mut default_policy, mut children) = (None, None, BTreeMap::new());
         if let Some(versions) = written(&batch.records) {
             let _permit = readers.acquire().await.map_err(Error::internal)?;
-            all = reader.read(&cover.all, versions).await?;
+            all = reader.read(&cover.all, versions.clone()).await?;
+            default_policy = reader.read(&cover.default_policy, versions).await?;
             for (name, versions) in written_children(&batch.records, cover) {
                 let sources = cover.children.get(&name).invariant("a written child is in the cover")?;
                 children.extend(reader.read(sources, versions).await?.map(|rows| (name, rows)));
@@ -80,8 +84,22 @@ impl Request {
             true => Tables::new(),
             false => look_up_tags(engine, &self.definition, &names).await?,
         };
-        let cover = Arc::clone(&self.cover);
-        Ok(Chunk { vgroup, from, end, has_loss, was_stalled, events, tags, cover, all, children })
+        let (cover, in_other_policies) =
+            (Arc::clone(&self.cover), in_other_policies(engine, &self.definition, &tags));
+        Ok(Chunk {
+            vgroup,
+            from,
+            end,
+            has_loss,
+            was_stalled,
+            events,
+            tags,
+            in_other_policies,
+            cover,
+            all,
+            default_policy,
+            children,
+        })
     }
 
     fn end_of(&self, batch: &ChangeBatch) -> Cursor {
@@ -104,6 +122,7 @@ impl Chunk {
         let name = &definition.alert.table;
         match definition.child.is_some() && self.cover.children.contains_key(name) {
             true => self.children.get(name),
+            false if definition.source.reads_default_policy => self.default_policy.as_ref(),
             false => self.all.as_ref(),
         }
     }

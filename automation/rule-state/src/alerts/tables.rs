@@ -62,6 +62,23 @@ pub(super) async fn look_up_tags(
     Ok(found.iter().flatten().filter_map(|table| child(definition, table, stable.as_deref())).collect())
 }
 
+/// Those of `tables`, which have their tags, that are in another retention policy than the default one.
+pub(super) fn in_other_policies(
+    engine: &Engine,
+    definition: &Definition,
+    tables: &Tables,
+) -> BTreeSet<String> {
+    let catalog = engine.cache().catalog();
+    let Some(database) = catalog.database_by_id(definition.topic.database) else { return BTreeSet::new() };
+    let stable = database.stable_by_uid(definition.relation);
+    let Some(tag) = stable.and_then(|stable| stable.schema.policy_tag()) else { return BTreeSet::new() };
+    let read = ["", database.info.options.default_policy_name()];
+    let is_other = |(id, value): &(ColumnId, Value)| {
+        *id == tag.id && matches!(value, Value::Text(policy) if !read.contains(&policy.as_str()))
+    };
+    tables.iter().filter(|(_, tags)| tags.iter().any(is_other)).map(|(name, _)| name.clone()).collect()
+}
+
 /// All tables that the alert can watch. Their tags are empty unless it `needs_tags`.
 pub(super) async fn list_tables(
     engine: &Engine,
@@ -84,6 +101,10 @@ pub(super) async fn list_tables(
             first = page.last().map(|last| TableUid(last.uid.0.saturating_add(1)));
             tables.extend(page.iter().filter_map(|table| child(definition, table, stable.as_deref())));
         }
+    }
+    if definition.source.reads_default_policy {
+        let others = in_other_policies(engine, definition, &tables);
+        tables.retain(|name, _| !others.contains(name));
     }
     Ok(tables)
 }

@@ -17,6 +17,7 @@ mod mqtt_gateway;
 mod mqtt_large;
 mod mqtt_store;
 mod one_series;
+mod policies;
 mod query_alerts;
 mod query_notes;
 mod random;

@@ -16,6 +16,7 @@ pub(super) struct Definition {
     pub target: ObjectName,
     /// The schema that `plan` was fitted to.
     pub target_schema: Arc<TableSchema>,
+    pub reads_all_policies: bool,
 }
 
 impl Definition {
@@ -32,6 +33,7 @@ impl Definition {
         let source_name = ObjectName::new(Some(&stream.source_database), stream.source_table.clone());
         let target_name = ObjectName::new(Some(&stream.target_database), stream.target_table.clone());
         let (source_uid, key_tags) = (stream.source_uid, stream.key_tags.clone());
+        let reads_all_policies = !stream.reads_default_policy || create.query.chooses_policies();
         let bind = async move {
             let plan = analyze(&create, &relations, &session)?;
             let source = relations.get(plan.source())?;
@@ -47,6 +49,7 @@ impl Definition {
                 target: target_name,
                 plan: plan.refit(&target.schema, database.options.precision, &key_tags)?,
                 target_schema: Arc::clone(&target.schema),
+                reads_all_policies,
             })
         };
         engine.on_query_thread(bind).await

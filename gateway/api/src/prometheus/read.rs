@@ -170,7 +170,7 @@ impl Reader<'_> {
     async fn start(&self, scan: &MetricScan<'_>, query: Statement) -> Result<ResultStream> {
         let text =
             format!("/* Prometheus remote read of {}.{} */", scan.database.name, scan.metric.stable.name);
-        let cx = self.engine.context(None, Zone::UTC);
+        let cx = self.engine.context(None, Zone::UTC).with_all_policies();
         match self.engine.execute_listed(self.session, &cx, &text, query).await? {
             Outcome::Rows(rows) => Ok(rows),
             _ => Err(Error::internal("a query returned no result set")),

@@ -104,7 +104,7 @@ impl Operator {
 
     /// Runs a statement. Names and values from a request belong in its syntax tree, or are quoted in SQL text.
     pub async fn execute(&self, statement: Statement) -> Result<Outcome> {
-        self.engine.execute_parsed(&self.session, &self.context(), statement).await
+        self.engine.execute_parsed(&self.session, &self.context().with_all_policies(), statement).await
     }
 
     /// Runs a statement and collects its rows.

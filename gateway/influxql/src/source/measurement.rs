@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ingest::{NO_COLUMN, NO_TAG, RETENTION_POLICY, Role, stored_column, written_name};
+use model::tag_index::SERIES_TAG;
 use model::{ColumnDef, DataType, DatabaseInfo, StableInfo};
 
 use crate::plan::Schema;
@@ -70,7 +71,7 @@ impl Measurement {
 
     /// The tag that holds the retention policy, once a point has named one.
     pub(super) fn policy_tag(&self) -> Option<&ColumnDef> {
-        self.stable.schema.tag(RETENTION_POLICY).map(|(_, tag)| tag).filter(|tag| tag.data_type.is_string())
+        self.stable.schema.policy_tag()
     }
 
     pub(super) fn ns_per_tick(&self) -> i64 {
@@ -94,10 +95,10 @@ pub(super) fn field_type(data_type: DataType) -> Type {
     }
 }
 
-/// `None` for `NO_TAG` and `NO_COLUMN`, for the retention policy, and for `time`, which InfluxDB does not store as a key.
+/// `None` for the tags and the column that the server adds, and for `time`, which InfluxDB does not store as a key.
 fn shown_name(role: Role, column: &ColumnDef) -> Option<&str> {
     let is_hidden = match role {
-        Role::Tag => column.name == NO_TAG || column.name == RETENTION_POLICY,
+        Role::Tag => [NO_TAG, RETENTION_POLICY, SERIES_TAG].contains(&column.name.as_str()),
         Role::Field => column.name == NO_COLUMN,
     };
     Some(written_name(role, &column.name)).filter(|name| !is_hidden && *name != "time")

@@ -5,6 +5,7 @@ use std::mem::take;
 use arrow::array::RecordBatch;
 use bytes::{BufMut as _, BytesMut};
 use engine::{Engine, Session, StatementContext};
+use model::ALL_POLICIES;
 
 use super::options::{Header, Layout, Options};
 use super::statement::{CopyTo, Source};
@@ -22,21 +23,24 @@ impl CopyTo {
             Source::Query(sql) => return Ok(sql.clone()),
             Source::Table(table) => table,
         };
-        let mut columns = table.columns.clone();
+        let (mut columns, mut filter) = (table.columns.clone(), String::new());
         // The query reports a table that is missing or hidden.
-        if columns.is_none()
-            && let Ok(database) = cx.database_of(&table.name)
+        if let Ok(database) = cx.database_of(&table.name)
             && engine.read_scope(session, database).is_ok()
             && !query::parser::is_system_database(database)
             && let Some(found) = engine.describe_table(session, database, &table.name.name).await?
         {
-            columns = Some(all_targets(&found).into_iter().map(|target| target.name).collect());
+            columns
+                .get_or_insert_with(|| all_targets(&found).into_iter().map(|target| target.name).collect());
+            if found.schema.policy_tag().is_some() {
+                filter = format!(" WHERE {ALL_POLICIES}");
+            }
         }
         let quoted = |name: &String| if name == TBNAME { name.clone() } else { cx.dialect.quote_name(name) };
         let list =
             columns.map_or("*".to_owned(), |names| Vec::from_iter(names.iter().map(quoted)).join(", "));
         let path = Vec::from_iter(table.name.database.iter().chain([&table.name.name]).map(quoted));
-        Ok(format!("SELECT {list} FROM {}", path.join(".")))
+        Ok(format!("SELECT {list} FROM {}{filter}", path.join(".")))
     }
 }
 

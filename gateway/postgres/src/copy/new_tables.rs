@@ -136,6 +136,7 @@ mod tests {
             now_ns: 1_798_761_600_000_000_000,
             is_postgres: true,
             load: None,
+            reads_all_policies: false,
         };
         let mut tables = NewTables::default();
         tables.add(Some(NewTable::parse(&cx, &format!(r#"CREATE TABLE "d" . "t" ({columns})"#)).unwrap().0));

@@ -45,7 +45,9 @@ message!(state::changes::Change = pb::Change { random, attempt, version, is_appl
 message!(state::ChangeId = pb::ChangeId { random, after, attempt });
 message!(state::Identified = pb::Identified { id, command });
 message!(state::Database = pb::Database { info, creator, stables, views, first_exact_stable, retagged });
-message!(state::View = pb::View { definition, creator, create_time_ns, has_local_days });
+message!(
+    state::View = pb::View { definition, creator, create_time_ns, reads_default_policy, has_local_days }
+);
 message!(state::ViewDefinition = pb::ViewDefinition { sql, dialect, sources });
 message!(state::ViewSource = pb::ViewSource { database, name });
 message!(state::ViewSpec = pb::ViewSpec { database, name, or_replace, definition });

@@ -194,13 +194,20 @@ impl MnodeState {
 
     pub(super) fn apply_stream(&mut self, by: &str, change: &StreamChange, time_ns: i64) -> Vec<Event> {
         let keep_changed_ns = if self.has_stream_horizons() { time_ns } else { 0 };
+        let reads_default_policy = self.has_default_policy_readers();
         let streams = &mut self.streams;
         match change {
             StreamChange::Create { stream, .. } if !streams.by_name.contains_key(&stream.name) => {
                 streams.last_id += 1;
                 let (id, owner) = (StreamId(streams.last_id), by.to_owned());
-                let stream =
-                    Stream { id, owner, created_ns: time_ns, keep_changed_ns, ..Stream::clone(stream) };
+                let stream = Stream {
+                    id,
+                    owner,
+                    created_ns: time_ns,
+                    keep_changed_ns,
+                    reads_default_policy,
+                    ..Stream::clone(stream)
+                };
                 streams.by_name.insert(stream.name.clone(), Arc::new(stream));
             }
             StreamChange::Drop { id } if streams.get(*id).is_some() => {

@@ -38,6 +38,7 @@ impl MnodeState {
         self.streams.edit(replacement.id, |stream| {
             stream.sql.clone_from(&replacement.sql);
             stream.source_columns.clone_from(&replacement.source_columns);
+            stream.reads_default_policy = true;
             stream.epoch += 1;
             stream.progress.backfill = Some(Backfill::default());
             (stream.progress.last_error, stream.progress.mixture) = (None, None);

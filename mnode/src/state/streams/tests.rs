@@ -46,6 +46,7 @@ fn definition(state: &MnodeState, source: usize, target: usize) -> StreamChange 
     let uid = |number| state.catalog().stable("d", &format!("t{number}")).unwrap().uid;
     let stream = Stream {
         keep_changed_ns: 0,
+        reads_default_policy: false,
         id: StreamId(0),
         name: format!("s{source}_{target}"),
         owner: String::new(),

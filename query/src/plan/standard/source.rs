@@ -101,7 +101,8 @@ fn stored_table(cx: &Context<'_>, name: &ObjectName) -> Result<Source> {
     let fields = fields.map(|(field, column)| zoned(field, cx.bind.session.zone).with_name(&column.name));
     let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     let single = table.single || cx.ordered_stables.contains(&table.relation);
-    let table = provider_as_source(Arc::new(VnodeTable { schema, single, ..table }));
+    let default_policy = cx.relations.default_policy(relation);
+    let table = provider_as_source(Arc::new(VnodeTable { schema, single, default_policy, ..table }));
     Ok(Source {
         name: name.clone(),
         table,

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use arrow::array::{AsArray as _, RecordBatch, StringArray};
 use client::{Connection, QueryResult};
 use model::limits::COLUMNS_MAX;
-use model::{Code, Error, Precision, Result, SqlDialect, Zone, format_timestamp, quote_name, quote_text};
+use model::{
+    ALL_POLICIES, Code, Error, POLICY_TAG, Precision, Result, SqlDialect, Zone, format_timestamp, quote_name,
+    quote_text,
+};
 use tool_common::note;
 
 use super::checksum::{self, hash};
@@ -23,13 +26,13 @@ pub(super) struct TimeRange {
 }
 
 impl TimeRange {
-    /// A WHERE clause with a leading space, or nothing.
-    fn filter(self, column: &str) -> String {
+    /// A WHERE clause with a leading space, or nothing. It also has the condition `other`.
+    fn filter(self, column: &str, other: Option<&str>) -> String {
         let bound = |(operator, time_ns): (&str, Option<i64>)| {
             Some(format!("{column} {operator} '{}'", format_timestamp(time_ns?, Precision::Ns, Zone::UTC)))
         };
-        let bounds: Vec<_> =
-            [(">=", self.since_ns), ("<", self.until_ns)].into_iter().filter_map(bound).collect();
+        let bounds = [(">=", self.since_ns), ("<", self.until_ns)].into_iter().filter_map(bound);
+        let bounds: Vec<_> = bounds.chain(other.map(str::to_owned)).collect();
         if bounds.is_empty() { String::new() } else { format!(" WHERE {}", bounds.join(" AND ")) }
     }
 }
@@ -95,15 +98,21 @@ impl Reader<'_> {
         self.add(result, |digest, tags| *digest = Digest { definition: parent, tags, ..Digest::default() })
             .await?;
 
-        let result = self.select_children(stable, &columns).await?;
+        let policies = tags.iter().any(|tag| tag == POLICY_TAG).then_some(ALL_POLICIES);
+        let result = self.select_children(stable, &columns, policies).await?;
         let definition = hash((of_tags, definition(&result, 1)));
         self.digests.insert(stable.to_owned(), Digest { definition, ..Digest::default() });
         self.add(result, add_row).await
     }
 
-    async fn select_children(&self, stable: &str, columns: &[String]) -> Result<QueryResult> {
+    async fn select_children(
+        &self,
+        stable: &str,
+        columns: &[String],
+        policies: Option<&str>,
+    ) -> Result<QueryResult> {
         let Some(time) = columns.first().filter(|_| columns.len() >= COLUMNS_MAX) else {
-            let (name, filter) = (self.qualified(stable), self.range.filter("_rowts"));
+            let (name, filter) = (self.qualified(stable), self.range.filter("_rowts", policies));
             return self
                 .connection
                 .sql(&format!("SELECT tbname, {} FROM {name}{filter}", quoted(columns)))
@@ -112,7 +121,7 @@ impl Reader<'_> {
         // With `tbname`, the columns exceed the limit of a select list. Standard SQL expands `*` beyond that.
         let [database, stable, time] =
             [self.database, stable, time.as_str()].map(|name| SqlDialect::Standard.quote_name(name));
-        let sql = format!("SELECT tbname, * FROM {database}.{stable}{}", self.range.filter(&time));
+        let sql = format!("SELECT tbname, * FROM {database}.{stable}{}", self.range.filter(&time, policies));
         self.connection.sql_with_dialect(SqlDialect::Standard, &sql).await
     }
 
@@ -153,7 +162,7 @@ impl Reader<'_> {
     }
 
     async fn read_normal_tables(&mut self, tables: &[String]) -> Result<()> {
-        let filter = self.range.filter("_rowts");
+        let filter = self.range.filter("_rowts", None);
         if let [table] = tables {
             // Without `tbname`, for which the widest table has no room.
             let mut result =

@@ -4,7 +4,7 @@ use arrow::array::AsArray as _;
 use client::{Column, Connection, Rows};
 use import::export_schema::{ExportColumn, ExportSchema, Role};
 use model::limits::COLUMNS_MAX;
-use model::{Code, DataType, Error, Result, SqlDialect, quote_name, quote_text};
+use model::{ALL_POLICIES, Code, DataType, Error, POLICY_TAG, Result, SqlDialect, quote_name, quote_text};
 use serde::Serialize;
 use sql::ast::Statement;
 use sql::parser::{self, ParseOptions, SQL_BYTES_MAX_LIMIT};
@@ -75,7 +75,10 @@ impl Selection {
         if items.len() > COLUMNS_MAX && !items.contains(&quote_name("tbname")) {
             let [database, table] = [database, table].map(|name| SqlDialect::Standard.quote_name(name));
             roles.sort_by_key(|role| *role == Role::Table);
-            let sql = format!("SELECT *, tbname FROM {database}.{table}");
+            let mut sql = format!("SELECT *, tbname FROM {database}.{table}");
+            if items.contains(&quote_name(POLICY_TAG)) {
+                sql = format!("{sql} WHERE {ALL_POLICIES}");
+            }
             return Ok(Self { sql, dialect: SqlDialect::Standard, roles, keep_days });
         }
         let sql = format!("SELECT {} FROM {name}", items.join(", "));

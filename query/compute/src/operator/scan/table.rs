@@ -12,7 +12,7 @@ use model::{ColumnId, TableUid};
 
 use super::{Reading, VnodeScan, ascending};
 use crate::error::Invariant as _;
-use crate::expr::{all_of, conjuncts, physical_expr};
+use crate::expr::{all_of, conjuncts, in_default_policy, physical_expr};
 use crate::memory::QueryMemory;
 use crate::operator::pushdown::{self, Pushed, can_fail, is_self_contained};
 use crate::operator::stored_time::{stored_condition, stored_field, stored_schema};
@@ -43,6 +43,8 @@ pub struct VnodeTable {
     pub key: Option<ColumnId>,
     /// The super table's tags in order, as [`SelectedTable`] has their values.
     pub tag_ids: Arc<[ColumnId]>,
+    /// The tag `_rp` and the default retention policy, if the children of other policies are left out.
+    pub default_policy: Option<(ColumnId, String)>,
 }
 
 impl VnodeTable {
@@ -84,9 +86,20 @@ impl VnodeTable {
             })
     }
 
-    /// The condition on children that `filters` make together.
+    /// No rule of the optimizer sees this condition, so it holds for every scan.
+    fn policy_condition(&self) -> DfResult<Option<Expr>> {
+        let Some((tag, default)) = &self.default_policy else { return Ok(None) };
+        let mut fields = self.columns.iter().zip(self.schema.fields());
+        let (_, field) = fields
+            .find(|(column, _)| **column == ScanColumn::Tag(*tag))
+            .invariant("a table has all its tags")?;
+        Ok(Some(in_default_policy(field.name(), default)))
+    }
+
+    /// The condition on children that `filters` and the retention policy make together.
     fn table_filter(&self, filters: &[&Expr]) -> DfResult<Option<TableFilter>> {
-        let Some(predicate) = all_of(filters.iter().map(|e| (*e).clone()).collect()) else { return Ok(None) };
+        let conditions = filters.iter().map(|e| (*e).clone()).chain(self.policy_condition()?);
+        let Some(predicate) = all_of(conditions.collect()) else { return Ok(None) };
         let refs = predicate.column_refs();
         let mut columns = Vec::new();
         let mut fields = Vec::new();
