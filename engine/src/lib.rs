@@ -10,7 +10,8 @@
 //!
 //! 1. [`service`], `backfill`, `doubled_series`, `system_stable`, `system_query`: the interface for services.
 //! 2. `prepared`, `bulk_load`, `statement`, `subscription`, `statistics`, [`backup`], `warm_up`: the requests.
-//! 3. `write`, `ddl`, `select`, `series_search`: writes, schema changes, queries, and the search for a series by its tags.
+//! 3. `write`, `table_taker`, `ddl`, `select`, `series_search`: writes, schema changes, queries, and the search for a series by
+//!    its tags.
 //! 4. `managed_groups`, `system`, `topic_status`: the state of groups, vgroups and topics, and the system tables.
 //! 5. `scoped_tables`, `resolve`, `read_scope`, `privileges`: name resolution and authorization.
 //! 6. `engine`: the shared state.
@@ -56,6 +57,7 @@ mod subscription;
 mod system;
 mod system_query;
 mod system_stable;
+mod table_taker;
 mod text_samples;
 mod topic_status;
 mod unsynced;

@@ -11,7 +11,8 @@ use futures::future::{BoxFuture, join_all};
 use ingest::identity::{Choice, choose, has_tags, imported_table_name, twins};
 use ingest::points::series_table_name;
 use model::series::is_generated_name;
-use model::tag_digest::{DigestRequest, digest, is_absent, is_server_tag};
+use model::tag_digest::{digest, is_absent, is_server_tag};
+use model::tag_index::DigestRequest;
 use model::{DatabaseId, DatabaseInfo, Result, StableInfo, TableInfo, TableKind, Value};
 use query::source::TableListRequest;
 use query::stream::is_stream_child;
@@ -172,7 +173,7 @@ impl Engine {
         Ok(())
     }
 
-    fn is_retagged(&self, layout: &DatabaseInfo, stable: &StableInfo) -> Result<bool> {
+    pub(crate) fn is_retagged(&self, layout: &DatabaseInfo, stable: &StableInfo) -> Result<bool> {
         Ok(self.cache.catalog().database(&layout.name)?.retagged.contains(&stable.uid))
     }
 
@@ -185,8 +186,19 @@ impl Engine {
         includes_generated: bool,
     ) -> Result<Vec<Child>> {
         let digests = wanted.iter().map(|series| series.digest(stable)).collect();
-        let request = &DigestRequest { stable: stable.uid, digests, includes_generated };
-        let (mut layout, needs_all) = (Arc::clone(layout), self.is_retagged(layout, stable)?);
+        let request =
+            DigestRequest { stable: stable.uid, digests, includes_generated, new_series: Vec::new() };
+        self.ask_vgroups(layout, &request, self.is_retagged(layout, stable)?).await
+    }
+
+    /// The children that `request` asks for. Without `needs_all`, a vgroup that does not answer is left out.
+    pub(crate) async fn ask_vgroups(
+        &self,
+        layout: &Arc<DatabaseInfo>,
+        request: &DigestRequest,
+        needs_all: bool,
+    ) -> Result<Vec<Child>> {
+        let mut layout = Arc::clone(layout);
         let names = 'routing: loop {
             let ask = |vgroup| async move { self.vnode(vgroup)?.children_by_digest(request).await };
             let (answers, mut names) =
@@ -211,7 +223,7 @@ impl Engine {
         }
         let names = Vec::from_iter(names.iter().map(|name| (layout.id, name.as_str())));
         let tables = self.lookup_tables(&names).await?.into_iter().flatten();
-        Ok(tables.filter(|table| table.stable() == Some(stable.uid)).collect())
+        Ok(tables.filter(|table| table.stable() == Some(request.stable)).collect())
     }
 
     /// The children that `request` selects, from all vgroups.

@@ -23,6 +23,7 @@ pub use crate::series_search::WantedSeries;
 use crate::session::Session;
 pub use crate::system::{Cell, Kind, STATUS_TIMEOUT, SystemTable};
 pub use crate::system_stable::{CheckedStable, SystemRows, SystemStable, changed_meanwhile};
+pub use crate::table_taker::{Fit, Rivals, TableTaker, Templates, mapping_templates};
 pub use crate::write::TimeChooser;
 
 impl Engine {

@@ -63,10 +63,10 @@ pub use expired::{ExpiredChildren, ExpiredOwner, LostRanges, LostRun};
 pub use held_space::HeldSpace;
 pub use options::{OptionsSource, ReaderSource, VnodeOptions, WalHold};
 pub use propose::{
-    Ack, ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
-    DeleteTarget, DropTable, NewChildren, Order, OwnerChange, OwnerWithStart, ROW_METADATA_BYTES_MAX,
-    ReplaceTable, RowCommit, SnapshotCommit, StableDdl, SyncRequest, TableChange, TableDdl, TimesRequest,
-    TopicDdl, WriteOutcome, WriteRequest,
+    AbsentTags, AbsentTagsOfChild, Ack, ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind,
+    DeleteOutcome, DeleteRequest, DeleteTarget, DropTable, NewChildren, Order, OwnerChange, OwnerWithStart,
+    ROW_METADATA_BYTES_MAX, ReplaceTable, RowCommit, SnapshotCommit, StableDdl, SyncRequest, TableChange,
+    TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub use record::{ChangeAttempt, Fence, FenceOwner, WriteId};
 pub use retention::{Retention, RetentionRequest, TablePage, TableRetention, Unrecorded};

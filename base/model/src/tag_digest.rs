@@ -3,21 +3,10 @@
 //! Nodes send it to each other, so it must never change. Equal digests do not prove that the tags are equal.
 
 use crate::rules::SERVER_PREFIX;
-use crate::{ColumnDef, TableUid, Value};
+use crate::{ColumnDef, ColumnId, Value};
 
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x100_0000_01b3;
-
-/// Asks for the children of a super table whose tags have certain digests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DigestRequest {
-    /// The super table.
-    pub stable: TableUid,
-    /// Results of [`digest`].
-    pub digests: Vec<u64>,
-    /// Whether children with a [generated name](crate::series::is_generated_name) are needed too. Points find those by name.
-    pub includes_generated: bool,
-}
 
 /// Whether a tag belongs to the server's scope, so that a writer need not give it.
 #[must_use]
@@ -31,15 +20,27 @@ pub fn is_absent(value: &Value) -> bool {
     value.is_null() || matches!(value, Value::Text(text) if text.is_empty())
 }
 
+/// A tag as it is spelled in a name.
+#[must_use]
+pub fn tag_text(tag: &Value) -> String {
+    match tag {
+        Value::Null => String::new(),
+        // `Value` pads and rounds floats for display.
+        Value::Float(float) => float.to_string(),
+        Value::Double(float) => float.to_string(),
+        _ => tag.to_string(),
+    }
+}
+
 /// The digest of tags in any order. It ignores absent tags and those of the server.
 pub fn digest<'a>(tags: impl Iterator<Item = (&'a ColumnDef, &'a Value)>) -> u64 {
     let counted = tags.filter(|(tag, value)| !is_absent(value) && !is_server_tag(&tag.name));
-    counted.map(|(tag, value)| of_tag(tag, value)).fold(0, u64::wrapping_add)
+    counted.map(|(tag, value)| of_value(tag.id, value)).fold(0, u64::wrapping_add)
 }
 
-fn of_tag(tag: &ColumnDef, value: &Value) -> u64 {
+pub(crate) fn of_value(tag: ColumnId, value: &Value) -> u64 {
     let add = |hash: u64, part: u64| (hash ^ part).wrapping_mul(FNV_PRIME);
-    let start = add(FNV_OFFSET, tag.id.0.into());
+    let start = add(FNV_OFFSET, tag.0.into());
     let of_bytes = |bytes: &[u8]| bytes.iter().map(|byte| u64::from(*byte)).fold(start, add);
     let hash = match value {
         Value::Null => start,

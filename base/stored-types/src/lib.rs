@@ -17,6 +17,7 @@ mod protobuf;
 mod rules;
 pub mod schema;
 mod stream;
+mod tag_index;
 pub mod v1;
 pub mod v2;
 mod wrappers;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use model::tag_digest::DigestRequest;
+use model::tag_index::DigestRequest;
 use model::{
     ColumnId, DataType, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId,
     TypeCheck, UnreadHold, Version,

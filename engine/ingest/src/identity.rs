@@ -2,12 +2,23 @@
 //!
 //! A writer first uses the table of the name that it would give. If there is none, it passes the children that
 //! [have its tags](has_tags) to [`choose`]. The result depends only on what is stored, so it is the same after a restart.
+//! If that finds no table either, the engine looks for one that the series can take: see [`model::tag_index`].
 
 use std::cmp::Reverse;
 
 use model::series::is_generated_name;
 use model::tag_digest::is_absent;
+pub use model::tag_digest::tag_text;
 use model::{Code, Error, Value, quote_name};
+
+/// A series as its writer gives it.
+#[derive(Clone, Copy, Debug)]
+pub struct NamedSeries<'a> {
+    /// The name that the writer would give a new table.
+    pub name: &'a str,
+    /// The tags, with their positions in the schema.
+    pub tags: &'a [(usize, Value)],
+}
 
 /// The table of a series whose own name has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +56,8 @@ pub fn choose<T: Clone>(
 
 /// Whether points or an import have named a child after its tags. It then stands for their series, whereas users may give
 /// their own tables the same tags.
-fn is_named_after_tags(stable: &str, (name, tags): (&str, &[Value])) -> bool {
+#[must_use]
+pub fn is_named_after_tags(stable: &str, (name, tags): (&str, &[Value])) -> bool {
     // An import appends the generated name if the joined one is taken.
     let end = name.rfind("t_").filter(|at| name.get(*at..).is_some_and(is_generated_name));
     let joined = end.and_then(|end| name.get(..end)).unwrap_or(name);
@@ -98,18 +110,6 @@ pub fn twins(database: &str, kept: &str, other: &str) -> Error {
 #[must_use]
 pub fn imported_table_name(stable: &str, tags: &[Value]) -> String {
     tags.iter().map(tag_text).fold(stable.to_owned(), |name, part| name + "_" + &part).replace('.', "_")
-}
-
-/// A tag as it is spelled in a name.
-#[must_use]
-pub fn tag_text(tag: &Value) -> String {
-    match tag {
-        Value::Null => String::new(),
-        // `Value` pads and rounds floats for display.
-        Value::Float(float) => float.to_string(),
-        Value::Double(float) => float.to_string(),
-        _ => tag.to_string(),
-    }
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub use convert::ValueRules;
 pub use convert::loose::{is_quoted_number, names_version};
 pub use names::{
     FoundStable, MESSAGE_TIME, NO_COLUMN, NO_TAG, POINT_TIME, POINT_VALUE, RETENTION_POLICY, Role,
-    find_stable, stored_column, stored_policy, written_name,
+    find_stable, matching_column, stored_column, stored_policy, written_name,
 };
 pub use rejected::RejectedValue;
 pub use schema::{Admitted, NeededSchema, SchemaCache, SchemaRules, Style};

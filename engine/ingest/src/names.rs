@@ -101,6 +101,30 @@ pub fn stored_column<'a>(schema: &'a TableSchema, role: Role, name: &str) -> Opt
     role.reads_as_stored(name).then(|| find(name)).flatten().or_else(|| find(&role.suffixed(name)))
 }
 
+/// As [`stored_column`], but if none has exactly that name, the one whose name differs only in case.
+#[must_use]
+pub fn matching_column<'a>(schema: &'a TableSchema, role: Role, name: &str) -> Option<&'a ColumnDef> {
+    stored_column(schema, role, name)
+        .or_else(|| role.of(schema).get(position_in_any_case(schema, role, name)?))
+}
+
+/// The position of the only column or tag that is written as `name` in some case. It takes linear time.
+pub(crate) fn position_in_any_case(schema: &TableSchema, role: Role, name: &str) -> Option<usize> {
+    let columns = role.of(schema).iter().enumerate().skip(usize::from(role == Role::Field));
+    let mut found = columns.filter(|(_, column)| {
+        equals_in_any_case(written_name(role, &column.name), name)
+            && ![RETENTION_POLICY, NO_TAG, NO_COLUMN].contains(&column.name.as_str())
+    });
+    let (position, _) = found.next()?;
+    found.next().is_none().then_some(position)
+}
+
+/// Whether two names differ at most in case.
+pub(crate) fn equals_in_any_case(a: &str, b: &str) -> bool {
+    a.len() == b.len()
+        && (a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase()))
+}
+
 /// A super table, as writers find it by name.
 #[derive(Clone, Debug)]
 pub struct FoundStable {

@@ -34,6 +34,7 @@ mod start_offsets;
 mod system_stable;
 mod table_keep;
 mod tags;
+mod taken_tables;
 mod text_to_number;
 mod tiering;
 mod tokens;

@@ -106,7 +106,7 @@ forward! {
     list_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     list_normal_tables(first: [TableUid], limit: [usize]) -> Vec<Arc<TableInfo>>;
     select_children(request: [TableListRequest]) -> Vec<TableUid>;
-    children_by_digest(request: [&'a model::tag_digest::DigestRequest]) -> Vec<String>;
+    children_by_digest(request: [&'a model::tag_index::DigestRequest]) -> Vec<String>;
     matching_children(request: [&'a vnode::MatchRequest]) -> vnode::Matches;
     subscribe(request: [SubscribeRequest]) -> Box<dyn TopicReader>;
     row_reader(topic: [TopicId]) -> Box<dyn RowReader>;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use engine::service::{CheckedStable, SystemRows};
 use ingest::Datum;
+use ingest::identity::NamedSeries;
 use ingest::messages::{ChildRows, Row, Series};
 use mnode::MqttDevice;
 use model::{DatabaseInfo, StableInfo, TableInfo, TableKind, Value};
@@ -32,6 +33,12 @@ impl Bound {
         let child =
             ChildRows { name: table, tags: vec![(0, tag)], rows: rows.into_iter().map(row).collect() };
         Self { database, stable, checked_ns, mark: 0, child }
+    }
+
+    /// The name and the tags of the rows.
+    #[must_use]
+    pub fn series(&self) -> NamedSeries<'_> {
+        NamedSeries { name: &self.child.name, tags: &self.child.tags }
     }
 
     /// A value for each tag of the super table.

@@ -68,6 +68,9 @@ impl Claims {
             TableDdl::SetTags { children, .. } | TableDdl::FillTags(children) => {
                 children.iter().try_for_each(|child| self.admit(context, None, &child.name))
             }
+            TableDdl::SetAbsentTags(change) => {
+                change.0.children.iter().try_for_each(|child| self.admit(context, None, &child.name))
+            }
             TableDdl::Replace(table) => {
                 self.admit(context, Some(table.0.holder), &table.0.name)?;
                 self.set(context, &table.0.name, table.0.holder, ClaimMode::Release)

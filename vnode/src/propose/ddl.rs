@@ -54,6 +54,10 @@ pub(crate) fn tables(
             children.iter().try_for_each(|child| not_moved(&child.name))?;
             meta(set_tags::filling(state, children)?.as_slice())
         }
+        TableDdl::SetAbsentTags(change) => {
+            change.0.children.iter().try_for_each(|child| not_moved(&child.name))?;
+            meta(set_tags::of_absent(state, change.0.children)?.as_slice())
+        }
     }
 }
 

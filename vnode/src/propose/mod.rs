@@ -47,10 +47,10 @@ pub(crate) use overlay::Overlay;
 pub(crate) use proposer::{AcceptedWrite, Proposer};
 pub(crate) use record_builder::RecordBuilder;
 pub use request::{
-    Ack, ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind, DeleteOutcome, DeleteRequest,
-    DeleteTarget, DropTable, NewChildren, OwnerChange, OwnerWithStart, ROW_METADATA_BYTES_MAX, ReplaceTable,
-    RowCommit, SnapshotCommit, StableDdl, SyncRequest, TableChange, TableDdl, TimesRequest, TopicDdl,
-    WriteOutcome, WriteRequest,
+    AbsentTags, AbsentTagsOfChild, Ack, ChildTags, ClaimMode, CommitRequest, CreateTable, CreateTableKind,
+    DeleteOutcome, DeleteRequest, DeleteTarget, DropTable, NewChildren, OwnerChange, OwnerWithStart,
+    ROW_METADATA_BYTES_MAX, ReplaceTable, RowCommit, SnapshotCommit, StableDdl, SyncRequest, TableChange,
+    TableDdl, TimesRequest, TopicDdl, WriteOutcome, WriteRequest,
 };
 pub(crate) use rows::ticks;
 pub(crate) use schema_blocks::SchemaBlocks;

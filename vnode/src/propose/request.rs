@@ -242,6 +242,42 @@ pub enum TableDdl {
     FillTags(Vec<ChildTags>),
     /// Drops a table and creates a normal table with its name, in one proposal. It ends the holder's claim.
     Replace(Protobuf<ReplaceTable>),
+    /// Sets the tags that are NULL or empty. A child is skipped as a whole if it no longer exists, has another value in one
+    /// of the tags, or has no room for them. So of two changes that differ in a value, only the first is made.
+    SetAbsentTags(Protobuf<AbsentTags>),
+}
+
+/// The changes of [`TableDdl::SetAbsentTags`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct AbsentTags {
+    /// Each child once.
+    pub children: Vec<AbsentTagsOfChild>,
+}
+
+/// The values that some tags of a child are to have.
+#[derive(Clone, Debug, PartialEq)]
+pub struct AbsentTagsOfChild {
+    /// The child.
+    pub name: String,
+    /// Its uid when it was chosen.
+    pub uid: TableUid,
+    /// The names of the tags.
+    pub tags: Vec<String>,
+    /// One for each of `tags`.
+    pub values: Vec<Value>,
+}
+
+message!(AbsentTags = calls::AbsentTags { children });
+message!(AbsentTagsOfChild = calls::AbsentTagsOfChild { name, uid, tags, values });
+
+impl HasMessage for AbsentTags {
+    type Message = calls::AbsentTags;
+}
+
+impl From<Vec<AbsentTagsOfChild>> for TableDdl {
+    fn from(children: Vec<AbsentTagsOfChild>) -> Self {
+        Self::SetAbsentTags(Protobuf(AbsentTags { children }))
+    }
 }
 
 /// A normal table that takes the place of a claimed one.
@@ -323,6 +359,7 @@ impl TableDdl {
             | Self::DropClaimed(..)
             | Self::SetTags { .. }
             | Self::FillTags(_)
+            | Self::SetAbsentTags(_)
             | Self::Claim { .. } => false,
         }
     }

@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 
 use model::invariant::Invariant as _;
+use model::tag_digest::is_absent;
 use model::{Code, Error, Result, TableKind, Value};
 
-use super::{ChildTags, no_stable, tags};
+use super::{AbsentTagsOfChild, ChildTags, no_stable, tags};
 use crate::record::{MetaRecord, TagChange, TagsUsing, UpdatedChild};
 use crate::state::{TableEntry, VnodeState};
 
@@ -48,6 +49,30 @@ pub(super) fn filling(state: &VnodeState, mut requests: Vec<ChildTags>) -> Resul
     }
     requests.retain(|child| !child.values.is_empty());
     of_many(state, requests, None)
+}
+
+/// The record for the absent tags of the children that agree with all given values. `None` if there are none.
+pub(super) fn of_absent(state: &VnodeState, requests: Vec<AbsentTagsOfChild>) -> Result<Option<MetaRecord>> {
+    of_many(state, requests.into_iter().filter_map(|request| absent(state, request)).collect(), None)
+}
+
+fn absent(state: &VnodeState, request: AbsentTagsOfChild) -> Option<ChildTags> {
+    let AbsentTagsOfChild { name, uid, tags, values } = request;
+    let entry = state.tables.named(&name).filter(|entry| entry.info.uid == uid)?;
+    let TableKind::Child { stable, tags: current } = &entry.info.kind else { return None };
+    let schema = &state.stables.get(*stable)?.schema;
+    let current = state.stables.arrange(*stable, current, entry.tags_schema, schema.version);
+    let mut changes = Vec::new();
+    for (tag, value) in tags.into_iter().zip(values) {
+        let stored = current.get(schema.tag(&tag)?.0)?;
+        if is_absent(stored) {
+            changes.push((tag, value));
+        } else if *stored != value {
+            return None;
+        }
+    }
+    let is_valid = !changes.is_empty() && updated(state, &entry, changes.clone()).is_ok();
+    is_valid.then(|| ChildTags { name: entry.info.name.clone(), uid, values: changes })
 }
 
 /// Whether the child's tag `name` is NULL for another reason than SET TAG. That statement stores all tags that exist at the

@@ -70,7 +70,7 @@ pub(crate) use snapshots::HOLD_IDLE_NS;
 pub use snapshots::SnapshotState;
 pub(crate) use split::{Seal, SealedGroup, SplitState};
 pub use stables::{StableEntry, Stables};
-pub(crate) use tables::{DigestScope, Matching, Packed, TablesLoader, Zone};
+pub(crate) use tables::{DigestScope, DigestSearch, Matching, Packed, TablesLoader, Zone};
 pub use tables::{OlderTags, TableAt, TableEntry, TableKey, Tables, TagsAt};
 pub(crate) use tails::{Feed, LastMessage, Subject, Tail, TailList, Tails};
 pub use topics::Topics;

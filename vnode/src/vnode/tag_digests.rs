@@ -2,14 +2,15 @@
 
 use futures::future::BoxFuture;
 use model::series::is_generated_name;
-use model::tag_digest::{DigestRequest, digest, is_server_tag};
+use model::tag_digest::{digest, is_server_tag};
+use model::tag_index::{DigestRequest, TableDigests};
 use model::{Result, TableKind, TableUid};
 
 use super::Vnode;
-use crate::state::{DigestScope, VnodeState};
+use crate::state::{DigestScope, DigestSearch, VnodeState};
 
 impl Vnode {
-    /// The names of the children that have one of the digests, and at most a few for each.
+    /// The names of the children that `request` asks for, and at most a few for each digest or series.
     ///
     /// # Errors
     /// An internal error, once a known table could not be read.
@@ -43,8 +44,21 @@ fn names(state: &VnodeState, request: &DigestRequest) -> Option<Vec<String>> {
             TableKind::Normal { .. } => None,
         }
     };
+    let table_of = |uid: TableUid| {
+        let name = tables.name(uid).filter(|name| !is_generated_name(name))?;
+        match &state.table_info(&*tables.get(uid)?).kind {
+            TableKind::Child { tags: values, .. } => TableDigests::new(name, tags, values),
+            TableKind::Normal { .. } => None,
+        }
+    };
+    let search = DigestSearch {
+        digests: &request.digests,
+        digest_of: &digest_of,
+        new_series: &request.new_series,
+        table_of: &table_of,
+    };
     let counted = tags.iter().filter(|tag| !is_server_tag(&tag.name)).map(|tag| tag.id).collect();
     let scope = DigestScope { tags: counted, includes_generated: request.includes_generated };
-    let uids = tables.with_digests(request.stable, &request.digests, scope, &digest_of)?;
+    let uids = tables.with_digests(request.stable, &search, scope)?;
     Some(uids.into_iter().filter_map(|uid| tables.name(uid)).map(str::to_owned).collect())
 }

@@ -3,7 +3,7 @@
 use arrow::datatypes::DataType;
 use engine::RejectedSource;
 use ingest::messages::Rejections;
-use ingest::{Role, stored_column};
+use ingest::{Role, matching_column};
 use model::invariant::Invariant as _;
 use model::rules::{HistoryQuery, Originator, Point, history_sql};
 use model::{Code, Error, Precision, Result, Value};
@@ -95,7 +95,7 @@ impl TableAccess<'_> {
     async fn read(&self, table: &Table, key: &str, sql: &str, values: Vec<Value>) -> Result<Vec<Point>> {
         let (mut points, precision) = (Vec::new(), table.database.options.precision);
         let schema = &table.owner.schema;
-        let column = stored_column(schema, Role::Field, key).or_else(|| Some(schema.column(key)?.1));
+        let column = matching_column(schema, Role::Field, key).or_else(|| Some(schema.column(key)?.1));
         let Some(column) = column else { return Ok(points) };
         let _turn = self.rules.query_permits.acquire().await.map_err(Error::internal)?;
         let name = ObjectName::new(Some(&table.database.name), &table.info.name);

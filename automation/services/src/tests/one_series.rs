@@ -204,12 +204,12 @@ async fn devices_whose_tags_do_not_hold_their_names_keep_their_own_tables() {
 async fn a_twin_is_reported_once_and_its_remedy_joins_the_two() {
     let f = Fixture::new().await;
     f.sql(STABLE).await;
-    f.sql(IMPORTED).await;
+    f.write_line(format!("m,meter=house v=1000i {FIRST_MS}")).await;
     f.sql("CREATE MQTT DEVICE 'eui17' INTO d.m TAGS (meter = 'house')").await;
     for _ in 0..2 {
         f.publish_as(Some("eui17"), "v2/t", &[r#"{"v":9000}"#]).await;
     }
-    assert_eq!(f.row_counts().await, ["eui17|2", "m_house|1"]);
+    assert_eq!(f.sql("SELECT COUNT(*) FROM m GROUP BY tbname ORDER BY 1").await, ["1", "2"]);
     let [report] = &f.logged().await[..] else { panic!("{:?}", f.logged().await) };
     f.join_twins(report).await;
     f.publish_as(Some("eui17"), "v2/t", &[r#"{"v":9500}"#]).await;
@@ -362,7 +362,7 @@ async fn a_mapping_updates_the_tags_of_an_imported_table_or_reports_that_it_leav
     for (options, payloads, counts) in [
         ("WITH ('updateTags' = 'true')", &payloads[..], &["m_house|5"][..]),
         ("", &payloads[..], &["house|1", "m_house|4"][..]),
-        ("", &payloads[3..], &["house|1", "m_house|1"][..]),
+        ("", &payloads[3..], &["m_house|2"][..]),
     ] {
         let f = Fixture::new().await;
         f.sql(STABLE).await;
@@ -379,6 +379,53 @@ async fn a_mapping_updates_the_tags_of_an_imported_table_or_reports_that_it_leav
             assert_eq!(f.row_counts().await, [format!("house|{}", payloads.len() + 1)]);
         }
     }
+}
+
+#[tokio::test]
+async fn a_mapping_with_fewer_tags_takes_an_imported_table_and_no_other_series_does() {
+    let f = Fixture::new().await;
+    f.sql("CREATE STABLE m (ts TIMESTAMP, `kWh` BIGINT) TAGS (`Meter` VARCHAR(16), plant VARCHAR(16))").await;
+    f.sql("INSERT INTO m_house_north USING m TAGS ('house', 'north') VALUES (1700000000000, 1)").await;
+    f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER}")).await;
+    f.publish_as(None, "e/house", &[r#"{"ts":1700000000001,"kwh":2}"#]).await;
+    let f = f.reopened().await;
+    f.publish_as(None, "e/house", &[r#"{"ts":1700000000002,"KWH":4}"#]).await;
+    f.write_line(format!("m,meter=house,plant=north,host=pi kwh=8i {FIRST_MS}")).await;
+    assert_eq!(f.sql("SELECT SUM(`kWh`) FROM m GROUP BY tbname ORDER BY 1").await, ["7", "8"]);
+    assert_eq!(f.logged().await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_device_takes_an_imported_table_but_nobody_takes_that_of_a_device_or_a_mapping() {
+    let f = Fixture::new().await;
+    f.sql(STABLE).await;
+    f.sql(IMPORTED).await;
+    f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+' {BY_METER}")).await;
+    f.publish_as(None, "e/barn", &[r#"{"v":1}"#]).await;
+    for (device, meter) in [("eui17", "house"), ("shop1", "shop")] {
+        f.sql(&format!("CREATE MQTT DEVICE '{device}' INTO d.m TAGS (meter = '{meter}')")).await;
+        f.publish_as(Some(device), "v2/t", &[r#"{"v":1}"#]).await;
+    }
+    assert_eq!(f.row_counts().await, ["barn|1", "m_house|2", "shop1|1"]);
+    for meter in ["barn", "house", "shop"] {
+        f.write_line(format!("m,meter={meter},host=pi v=1i {FIRST_MS}")).await;
+    }
+    assert_eq!(f.row_counts().await.len(), 6);
+}
+
+#[tokio::test]
+async fn a_mapping_does_not_give_a_taken_table_a_tag_that_a_grant_reads() {
+    let f = Fixture::new().await;
+    f.sql(STABLE).await;
+    f.sql(IMPORTED).await;
+    f.sql("ALTER STABLE m ADD TAG store VARCHAR(16)").await;
+    f.sql("CREATE USER ann PASS 'Secret-123'").await;
+    f.sql("GRANT READ ON d.m WITH store = 'north' TO ann").await;
+    f.sql(&format!("CREATE MQTT MAPPING e FOR 'e/+' {WITH_STORE}")).await;
+    for payload in [r#"{"v":1,"store":"north"}"#, r#"{"v":2,"store":"north","aisle":"x"}"#] {
+        f.publish_as(None, "e/house", &[payload]).await;
+    }
+    assert_eq!(f.sql("SELECT COUNT(*) FROM m WHERE store IS NULL AND aisle = 'x'").await, ["3"]);
 }
 
 #[tokio::test]

@@ -10,6 +10,8 @@ use serde_json::Value as Json;
 use super::limits::{MESSAGE_BYTES_MAX, bad_payload, check_size};
 use super::rejections::Rejections;
 use super::series::{Field, Point, Series};
+use crate::names::equals_in_any_case;
+use crate::schema::Spelling;
 use crate::{Admitted, Datum, MESSAGE_TIME, NeededSchema, RejectedValue, Role, ValueRules};
 
 /// The rows of one table.
@@ -123,8 +125,7 @@ impl<'a> Binder<'a> {
             return None;
         }
         // Tags come first, so that they keep their names if a key has the same.
-        let tags = self.cells(table, Role::Tag, &series.tags, false);
-        self.needed.commit();
+        let tags = self.bind_series_tags(series);
         let mut rows = Vec::with_capacity(series.points.len());
         self.push_rows(series, &mut rows);
         (!rows.is_empty()).then(|| ChildRows { name: table.to_owned(), tags, rows })
@@ -184,12 +185,20 @@ impl<'a> Binder<'a> {
         std::mem::take(&mut self.rejected)
     }
 
-    /// The fields that can be stored as tags of `table`.
+    /// The tags of a series that can be stored, with their positions.
+    pub fn bind_series_tags(&mut self, series: &Series<'_>) -> Vec<(usize, Value)> {
+        let tags = self.cells(&series.table, Role::Tag, &series.tags, false);
+        self.needed.commit();
+        tags
+    }
+
+    /// The attributes that can be stored as tags of `table`. Their case counts, because a device reads them back by name, and
+    /// its prefix gives an attribute its scope.
     pub fn bind_tags<'f>(&mut self, table: &str, fields: &'f [Field<'_>]) -> Vec<BoundTag<'f>> {
         let mut tags: Vec<BoundTag<'f>> = Vec::with_capacity(fields.len());
         for field in fields {
             let guess = tags.last().map_or(0, |last| last.position + 1);
-            let cell = self.cell(table, Role::Tag, field, guess);
+            let cell = self.cell(table, Role::Tag, field, guess, Spelling::Exact);
             tags.extend(cell.map(|(position, value)| BoundTag { key: &field.0, position, value }));
         }
         self.needed.commit();
@@ -290,7 +299,9 @@ impl<'a> Binder<'a> {
         for field in fields {
             if role == Role::Tag || !self.is_time(&field.0) || (stores_ts && field.0 == MESSAGE_TIME) {
                 let guess = cells.last().map_or(usize::from(role == Role::Field), |(last, _)| last + 1);
-                cells.extend(self.cell(table, role, field, guess));
+                let has_namesake =
+                    || fields.iter().filter(|(key, _)| equals_in_any_case(key, &field.0)).count() > 1;
+                cells.extend(self.cell(table, role, field, guess, Spelling::AnyCase(&has_namesake)));
             }
         }
         if !cells.is_sorted_by(|(a, _), (b, _)| a < b) {
@@ -310,8 +321,9 @@ impl<'a> Binder<'a> {
         role: Role,
         (key, datum): &Field<'_>,
         guess: usize,
+        spelling: Spelling<'_>,
     ) -> Option<(usize, Value)> {
-        let (cell, reason) = match self.needed.admit(role, key, datum, guess, &self.rules) {
+        let (cell, reason) = match self.needed.admit_as(role, key, datum, guess, &self.rules, spelling) {
             Ok(Admitted::Stored { position, value }) => (Some((position, value)), None),
             Ok(Admitted::Respelled { position, value, note }) => (Some((position, value)), Some(note)),
             Ok(Admitted::MissingMarker) => (None, None),

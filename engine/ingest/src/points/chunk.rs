@@ -16,7 +16,7 @@ use super::rejections::Rejections;
 use super::replaced::Remainders;
 use super::rows::{Cells, Row};
 use super::series::TableSearch;
-use crate::identity::{Choice, twins};
+use crate::identity::{Choice, NamedSeries, twins};
 use crate::names::{FoundStable, stored_policy};
 use crate::rejected::RejectedValue;
 use crate::schema::{NeededSchema, SchemaCache, SchemaRules, Style};
@@ -91,13 +91,13 @@ impl ChunkContext {
 #[derive(Clone, Copy, Debug)]
 pub struct SeriesId(usize);
 
-/// The series of one super table for which no name has found a table.
+/// Series of one super table whose tables are not known.
 #[derive(Debug)]
 pub struct NewSeries<'a> {
     /// The super table.
     pub stable: &'a Arc<StableInfo>,
-    /// Each with its tags and their positions in the schema.
-    pub series: Vec<(SeriesId, &'a [(usize, Value)])>,
+    /// In the order of their first points.
+    pub series: Vec<(SeriesId, NamedSeries<'a>)>,
 }
 
 pub(super) struct Series {
@@ -147,6 +147,8 @@ pub struct Chunk {
     unconfirmed_addresses: HashSet<usize>,
     /// Whether cached targets that have a digest are discarded instead.
     repeats_searches: bool,
+    /// Whether every series is decoded, as if none were cached.
+    ignores_cache: bool,
     /// A cache key: `scope_bytes` that identify database, protocol and options, then the last series text.
     key: Vec<u8>,
     scope_bytes: usize,
@@ -272,7 +274,7 @@ impl Chunk {
             return None;
         }
         let target = self.context.cache.get(&self.key)?;
-        if target.vgroup_count != self.context.database.vgroups.len() {
+        if self.ignores_cache || target.vgroup_count != self.context.database.vgroups.len() {
             return None;
         }
         if self.repeats_searches && target.digest.is_some() {
@@ -326,13 +328,14 @@ impl Chunk {
     ) -> PointResult<(Vec<(usize, Value)>, TableSearch)> {
         let measurement = &mut self.measurements[index];
         let (mut values, mut named) = (Vec::<(usize, Value)>::with_capacity(tags.len()), None);
-        for tag in &mut *tags {
+        for at in 0..tags.len() {
+            let tag = &tags[at];
             if self.context.table_name_key.as_deref() == Some(&*tag.name) {
                 let search = TableSearch::named(&tag.value.text(), measurement.folds_names);
                 named = Some(search.map_err(|error| tag.reject(error))?);
             } else {
                 let guess = values.last().map_or(0, |(position, _)| position + 1);
-                values.extend(measurement.admit_tag(tag, guess)?);
+                values.extend(measurement.admit_tag(tags, at, guess)?);
             }
         }
         tags.sort_by(|a, b| a.name.cmp(&b.name));
@@ -517,6 +520,7 @@ impl Chunk {
             unconfirmed: Vec::new(),
             unconfirmed_addresses: HashSet::new(),
             repeats_searches: false,
+            ignores_cache: false,
             scope_bytes: key.len(),
             key,
             before: Lengths::default(),
@@ -626,6 +630,11 @@ impl Chunk {
         self.repeats_searches = true;
     }
 
+    /// Before decoding: makes [`Self::uncached_series`] list every series.
+    pub const fn ignore_cache(&mut self) {
+        self.ignores_cache = true;
+    }
+
     /// The tables to look up next. Pass each answer to [`Self::resolve`], and repeat until there are none.
     #[must_use]
     pub fn lookups(&self) -> Vec<(SeriesId, &str)> {
@@ -667,26 +676,38 @@ impl Chunk {
     /// After the lookups: the series for which no name has found a table, by super table.
     #[must_use]
     pub fn new_series(&self) -> Vec<NewSeries<'_>> {
+        self.series_with(TableSearch::is_new)
+    }
+
+    /// The series that were not found in the cache, by super table.
+    #[must_use]
+    pub fn uncached_series(&self) -> Vec<NewSeries<'_>> {
+        self.series_with(|_| true)
+    }
+
+    fn series_with(&self, is_wanted: fn(&TableSearch) -> bool) -> Vec<NewSeries<'_>> {
         let mut all = BTreeMap::new();
         for (index, Series { measurement, table }) in self.series.iter().enumerate() {
             if let SeriesTable::Uncached(series) = table
-                && series.search.is_new()
+                && is_wanted(&series.search)
                 && let Some(stable) = self.measurements[*measurement].needed.stored()
             {
                 let empty = || NewSeries { stable, series: Vec::new() };
-                all.entry(*measurement).or_insert_with(empty).series.push((SeriesId(index), &series.tags));
+                let named = NamedSeries { name: series.search.created_name(), tags: &series.tags };
+                all.entry(*measurement).or_insert_with(empty).series.push((SeriesId(index), named));
             }
         }
         all.into_values().collect()
     }
 
-    /// Takes the result of the search by tags for one of [`Self::new_series`].
+    /// Takes the result of the search by tags for one of [`Self::new_series`]. It ignores one that has got a table since.
     pub fn resolve_by_tags(&mut self, SeriesId(index): SeriesId, choice: &Choice<Arc<TableInfo>>) {
         let Some(Series { measurement, table: SeriesTable::Uncached(series) }) = self.series.get_mut(index)
         else {
             return;
         };
         match choice {
+            _ if !series.search.is_new() => {}
             Choice::New => {}
             Choice::Existing(table) => {
                 series.search.end_by_tags(table.name.clone());

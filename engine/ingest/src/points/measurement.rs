@@ -4,10 +4,11 @@ use model::{Code, Error, Precision, Result, Value, Zone};
 
 use super::point::{Field, PointError, PointResult};
 use super::rows::{Cells, RowValues};
+use super::series::is_foreign;
 use crate::convert::{ValueRules, loose};
-use crate::names::Role;
+use crate::names::{Role, equals_in_any_case, written_name};
 use crate::rejected::RejectedValue;
-use crate::schema::{Admitted, NeededSchema};
+use crate::schema::{Admitted, NeededSchema, Spelling};
 use crate::time::TimeRules;
 use crate::value::{Data, Datum, Scalar};
 
@@ -23,6 +24,8 @@ pub(super) struct Measurement {
     pub needed: NeededSchema,
     /// See [`crate::FoundStable::folds_names`].
     pub folds_names: bool,
+    /// Whether names match in any case. Among points alone they do not, because InfluxDB and Prometheus tell them apart.
+    ignores_case: bool,
     /// Why the super table cannot be created or changed.
     refusal: Option<Error>,
     /// For each field, the position of its column.
@@ -41,15 +44,41 @@ impl Measurement {
             return Err(Error::with(Code::LineKey, needed.name()));
         }
         let (positions, order) = (Vec::new(), Vec::new());
-        Ok(Self { needed, folds_names, refusal, positions, order, layout: None, counted_bytes: 0 })
+        let ignores_case = needed.stored().is_some_and(|stable| is_foreign(stable));
+        Ok(Self {
+            needed,
+            folds_names,
+            ignores_case,
+            refusal,
+            positions,
+            order,
+            layout: None,
+            counted_bytes: 0,
+        })
     }
 
-    /// Returns the position of a tag, and its value there. `tag` stays as it was written, because that names the series.
-    /// Only text that is stored as a number or BOOL becomes that, so that all its spellings name one series.
-    pub fn admit_tag(&mut self, tag: &mut Field<'_>, guess: usize) -> PointResult<Option<(usize, Value)>> {
+    /// Returns the position of the tag `at`, and its value there. The tag stays as it was written, because that names the
+    /// series. But it gets the case of the stored name, and text that is stored as a number or BOOL becomes that, so that all
+    /// spellings name one series.
+    pub fn admit_tag(
+        &mut self,
+        tags: &mut [Field<'_>],
+        at: usize,
+        guess: usize,
+    ) -> PointResult<Option<(usize, Value)>> {
+        let (before, [tag, after @ ..]) = tags.split_at_mut(at) else { return Ok(None) };
+        let has_namesake = || has_name(before, after, &tag.name);
+        let spelling = if self.ignores_case { Spelling::AnyCase(&has_namesake) } else { Spelling::Exact };
         let mut value = tag.value.clone();
-        match self.needed.admit_scalar(Role::Tag, &tag.name, &mut value, guess) {
+        match self.needed.admit_scalar_as(Role::Tag, &tag.name, &mut value, guess, spelling) {
             Ok(position) => {
+                let stored = position.and_then(|position| self.needed.schema().tags.get(position));
+                if let Some(name) = stored.map(|stored| written_name(Role::Tag, &stored.name))
+                    && self.ignores_case
+                    && name != tag.name
+                {
+                    tag.name = name.to_owned().into();
+                }
                 let admitted = position.map(|position| (position, value.to_value()));
                 if matches!((&tag.value.data, &value.data), (Data::Text(_), Data::Bits(..))) {
                     tag.value = value;
@@ -73,8 +102,12 @@ impl Measurement {
             self.positions.resize(fields.len(), NO_COLUMN);
             self.layout = None;
         }
-        for (last, field) in self.positions.iter_mut().zip(&mut *fields) {
-            match self.needed.admit_scalar(Role::Field, &field.name, &mut field.value, *last) {
+        for (at, last) in self.positions.iter_mut().enumerate() {
+            let (before, [field, after @ ..]) = fields.split_at_mut(at) else { break };
+            let name = &*field.name;
+            let has_namesake = || has_name(before, after, name);
+            let spelling = if self.ignores_case { Spelling::AnyCase(&has_namesake) } else { Spelling::Exact };
+            match self.needed.admit_scalar_as(Role::Field, name, &mut field.value, *last, spelling) {
                 // If the table cannot be changed, the point keeps its other fields.
                 Ok(None) if has_typed_strings && self.refusal.is_none() => {
                     match self.needed.admit_text(&field.name, &mut field.value) {
@@ -200,6 +233,12 @@ impl Measurement {
     fn reject(&self, field: &Field<'_>, error: Error) -> PointError {
         field.reject(error.about(format_args!("measurement={}", self.needed.name())))
     }
+}
+
+/// Whether one of the other fields or tags of a point has `name`, in any case.
+fn has_name(before: &[Field<'_>], after: &[Field<'_>], name: &str) -> bool {
+    let is_namesake = |other: &Field<'_>| equals_in_any_case(&other.name, name);
+    before.iter().any(is_namesake) || after.iter().any(is_namesake)
 }
 
 pub(super) fn duplicate(field: &Field<'_>) -> PointError {

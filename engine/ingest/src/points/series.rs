@@ -298,7 +298,7 @@ pub fn is_series_name(stable: &StableInfo, child: &str) -> bool {
 }
 
 /// Whether points did not create the super table.
-fn is_foreign(stable: &StableInfo) -> bool {
+pub(super) fn is_foreign(stable: &StableInfo) -> bool {
     stable.schema.columns.first().is_some_and(|time| time.name != POINT_TIME)
 }
 

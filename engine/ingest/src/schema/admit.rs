@@ -6,6 +6,7 @@ use std::mem::discriminant;
 use model::limits::value_bytes;
 use model::{Code, DOUBLE_INTEGER_MAX, DataType, Error, Result, Value};
 
+use super::lookup::Spelling;
 use super::needed::{Demand, NeededSchema, Place, held_max};
 use crate::convert::{ValueRules, loose, typed};
 use crate::names::{RETENTION_POLICY, Role};
@@ -50,7 +51,21 @@ impl NeededSchema {
         guess: usize,
         rules: &ValueRules<'_>,
     ) -> Result<Admitted> {
-        let place = self.locate(role, name, guess)?;
+        self.admit_as(role, name, datum, guess, rules, Spelling::Exact)
+    }
+
+    /// As [`Self::admit`], for a name whose case may differ from its column's.
+    #[inline(always)]
+    pub(crate) fn admit_as(
+        &mut self,
+        role: Role,
+        name: &str,
+        datum: &Datum<'_>,
+        guess: usize,
+        rules: &ValueRules<'_>,
+        spelling: Spelling<'_>,
+    ) -> Result<Admitted> {
+        let place = self.locate_as(role, name, guess, spelling)?;
         let is_padded = loose::is_padded(datum);
         let needs_zeros = is_padded && (role != Role::Field || loose::names_version(name));
         let column = match place {
@@ -102,6 +117,19 @@ impl NeededSchema {
         value: &mut Scalar<'_>,
         guess: usize,
     ) -> Result<Option<usize>> {
+        self.admit_scalar_as(role, name, value, guess, Spelling::Exact)
+    }
+
+    /// As [`Self::admit_scalar`], for a name whose case may differ from its column's.
+    #[inline(always)]
+    pub(crate) fn admit_scalar_as(
+        &mut self,
+        role: Role,
+        name: &str,
+        value: &mut Scalar<'_>,
+        guess: usize,
+        spelling: Spelling<'_>,
+    ) -> Result<Option<usize>> {
         let held = self.held[role as usize] + value.held_bytes();
         if self
             .guessed(role, name, guess)
@@ -112,7 +140,7 @@ impl NeededSchema {
             self.held[role as usize] = held;
             return Ok(Some(guess));
         }
-        self.convert_scalar(role, name, value, guess)
+        self.convert_scalar(role, name, value, guess, spelling)
     }
 
     #[inline(never)]
@@ -122,8 +150,9 @@ impl NeededSchema {
         name: &str,
         value: &mut Scalar<'_>,
         guess: usize,
+        spelling: Spelling<'_>,
     ) -> Result<Option<usize>> {
-        let place = self.locate(role, name, guess)?;
+        let place = self.locate_as(role, name, guess, spelling)?;
         // A tag names its series, whatever it says.
         let is_missing_marker = role == Role::Field && value.is_missing_marker();
         let is_null = match place {

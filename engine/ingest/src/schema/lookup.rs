@@ -5,10 +5,20 @@ use std::borrow::Cow;
 use model::{Code, ColumnDef, Error, Result};
 
 use super::needed::{NeededSchema, Place, Style};
-use crate::names::{MESSAGE_TIME, Role};
+use crate::names::{MESSAGE_TIME, Role, position_in_any_case};
 
 /// Up to this many columns and tags, comparing each name is faster than fetching an index.
 const SCANNED_MAX: usize = 32;
+
+/// How a name finds its column if none has exactly that name.
+#[derive(Clone, Copy)]
+pub(crate) enum Spelling<'a> {
+    /// It does not.
+    Exact,
+    /// It takes the one that differs only in case, unless the function says that another name of its point does so too. The
+    /// sender then tells the two apart.
+    AnyCase(&'a dyn Fn() -> bool),
+}
 
 impl NeededSchema {
     /// The position of the field or tag that is written as `name`.
@@ -29,6 +39,24 @@ impl NeededSchema {
     #[inline]
     pub(super) fn locate<'a>(&mut self, role: Role, name: &'a str, guess: usize) -> Result<Place<'a>> {
         if self.guessed(role, name, guess).is_some() { Ok(Place::At(guess)) } else { self.search(role, name) }
+    }
+
+    #[inline]
+    pub(super) fn locate_as<'a>(
+        &mut self,
+        role: Role,
+        name: &'a str,
+        guess: usize,
+        spelling: Spelling<'_>,
+    ) -> Result<Place<'a>> {
+        let place = self.locate(role, name, guess)?;
+        if let (Place::Missing(_), Spelling::AnyCase(has_namesake)) = (&place, spelling)
+            && let Some(position) = position_in_any_case(&self.schema, role, name)
+            && !has_namesake()
+        {
+            return Ok(Place::At(position));
+        }
+        Ok(place)
     }
 
     /// A name that has once got the suffix keeps it, also after the column that had the name is dropped.

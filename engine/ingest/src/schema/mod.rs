@@ -11,4 +11,5 @@ mod needed;
 
 pub use admit::Admitted;
 pub use cache::SchemaCache;
+pub(crate) use lookup::Spelling;
 pub use needed::{NeededSchema, SchemaRules, Style};

@@ -1,8 +1,10 @@
 //! Finds the tables of series by their tags, and gives tables the tags that they lack.
 
+use std::sync::Arc;
+
 use ingest::identity::Choice;
-use ingest::points::{Chunk, MissingTags, NewSeries, NewTable, PointError};
-use model::{DatabaseId, Error, Result, Retry};
+use ingest::points::{Chunk, MissingTags, NewSeries, NewTable, PointError, SeriesId};
+use model::{DatabaseId, Error, Result, Retry, TableInfo};
 use vnode::{ChildTags, TableDdl};
 
 use crate::engine::Engine;
@@ -13,20 +15,23 @@ use crate::session::Session;
 const PAGE_TABLES: usize = 256;
 
 impl Engine {
-    /// Finds the new series of a chunk that have a table under another name.
-    pub(super) async fn find_by_tags(&self, chunk: &mut Chunk) -> Result<()> {
+    /// Finds the new series of a chunk that have a table under another name. Returns the choices for the others.
+    pub(super) async fn find_by_tags(
+        &self,
+        chunk: &mut Chunk,
+    ) -> Result<Vec<(SeriesId, Choice<Arc<TableInfo>>)>> {
         let mut chosen = Vec::new();
         for NewSeries { stable, series } in chunk.new_series() {
-            let wanted = series.iter().map(|(_, tags)| WantedSeries { tags, tags_hold_name: true });
+            let wanted =
+                series.iter().map(|(_, series)| WantedSeries { tags: series.tags, tags_hold_name: true });
             let wanted = Vec::from_iter(wanted);
             let choices = self.choose_for_points(chunk.database(), stable, &wanted).await?;
-            let choices = series.iter().map(|(id, _)| *id).zip(choices);
-            chosen.extend(choices.filter(|(_, choice)| !matches!(choice, Choice::New)));
+            chosen.extend(series.iter().map(|(id, _)| *id).zip(choices));
         }
-        for (id, choice) in chosen {
+        for (id, choice) in chosen.extract_if(.., |(_, choice)| matches!(choice, Choice::Existing(_))) {
             chunk.resolve_by_tags(id, &choice);
         }
-        Ok(())
+        Ok(chosen)
     }
 
     /// Sets the tags that new tables lack because another request created them first. Returns the notes of those that stay NULL.

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ingest::points::{Chunk, ChunkContext, Cursor, Decoder, Rejections, VgroupPart};
+use ingest::identity::Choice;
+use ingest::points::{Chunk, ChunkContext, Cursor, Decoder, NewSeries, Rejections, VgroupPart};
 use model::{Clock as _, Code, DatabaseInfo, Error, Result, Retry, VgroupOutcomes};
 use query::memory::Reservation;
 use vnode::{NewChildren, WriteRequest};
@@ -19,6 +20,7 @@ use super::request::{PointOptions, RejectedPoint, SchemalessOutcome, TimeChooser
 use crate::ddl::find_stable;
 use crate::engine::Engine;
 use crate::session::Session;
+use crate::table_taker::{Rivals, TableTaker};
 
 /// A chunk takes as much memory as the request's body, within these bounds.
 const CHUNK_BYTES_MIN: usize = 1 << 20;
@@ -50,6 +52,8 @@ pub(super) struct Writer<'a> {
     /// The points before it have been read ahead.
     read_to: Cursor,
     refused: Arc<BTreeMap<String, Error>>,
+    /// Of the whole request, once a series may take a table.
+    rivals: Option<Rivals>,
 }
 
 impl<'a> Writer<'a> {
@@ -75,6 +79,7 @@ impl<'a> Writer<'a> {
             generated: Vec::new(),
             read_to: Cursor::default(),
             refused: Arc::default(),
+            rivals: None,
         }
     }
 
@@ -205,7 +210,13 @@ impl<'a> Writer<'a> {
             let refused = Box::pin(self.engine.set_missing_tags(self.session, database, &missing)).await?;
             self.log.values(&refused);
         }
-        self.engine.find_by_tags(&mut chunk).await?;
+        let new = self.engine.find_by_tags(&mut chunk).await?;
+        if !new.is_empty() {
+            Box::pin(self.take_tables(&mut chunk)).await?;
+        }
+        for (id, choice) in new {
+            chunk.resolve_by_tags(id, &choice);
+        }
         self.log.values(&chunk.take_notes());
         let layout = Arc::clone(chunk.database());
         let mut plan = self.compute(move || chunk.into_plan()).await??;
@@ -229,6 +240,44 @@ impl<'a> Writer<'a> {
         }
         unwritten.sort_unstable();
         Ok(unwritten)
+    }
+
+    /// Gives new series the tables that SQL or an import has made for them.
+    async fn take_tables(&mut self, chunk: &mut Chunk) -> Result<()> {
+        let (mut taken, no_rivals) = (Vec::new(), Rivals::default());
+        for NewSeries { stable, series } in chunk.new_series() {
+            let (ids, series): (Vec<_>, Vec<_>) = series.into_iter().unzip();
+            let taker = TableTaker { engine: self.engine, layout: chunk.database(), stable };
+            let fits = taker.fits(&series).await?;
+            if self.rivals.is_none() && fits.iter().any(|fit| fit.only().is_some()) {
+                self.rivals = Some(self.find_rivals().await?);
+            }
+            let rivals = self.rivals.as_ref().unwrap_or(&no_rivals);
+            let tables = taker.take(self.session, &series, &fits, rivals).await?;
+            taken.extend(ids.into_iter().zip(tables));
+        }
+        for (id, table) in taken {
+            chunk.resolve_by_tags(id, &table.map_or(Choice::New, Choice::Existing));
+        }
+        Ok(())
+    }
+
+    /// Reads the whole request, because a rival may be in another chunk, or already have a table.
+    async fn find_rivals(&self) -> Result<Rivals> {
+        let (mut rivals, mut cursor) = (Rivals::default(), Some(Cursor::default()));
+        while let Some(from) = cursor {
+            let mut chunk = self.new_chunk(None)?;
+            chunk.ignore_cache();
+            (chunk, cursor) = self.decode(chunk, from).await?;
+            let _memory = self.reserve(&chunk);
+            for NewSeries { stable, series } in chunk.uncached_series() {
+                let (_, series): (Vec<_>, Vec<_>) = series.into_iter().unzip();
+                let taker = TableTaker { engine: self.engine, layout: chunk.database(), stable };
+                let fits = taker.fits(&series).await?;
+                rivals.add(&series, &fits);
+            }
+        }
+        Ok(rivals)
     }
 
     fn new_chunk(&self, retry: Option<&[usize]>) -> Result<Chunk> {

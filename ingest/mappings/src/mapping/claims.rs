@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher as _;
 
 use engine::Engine;
+use engine::service::{Fit, TableTaker};
 use futures::future::BoxFuture;
 use ingest::identity::Choice;
 use ingest::messages::Rejections;
@@ -153,8 +154,11 @@ impl Mapping {
         if table.is_none() {
             let has_rival = self.naming().has_rival(&engine.metadata(), &bound.database.name);
             let wanted = [self.naming().wanted(bound, has_rival)];
-            if let [Choice::Existing(_)] =
-                engine.choose_tables(&bound.database, &bound.stable, &wanted).await?[..]
+            let choices = engine.choose_tables(&bound.database, &bound.stable, &wanted).await?;
+            let (taker, series) =
+                (TableTaker { engine, layout: &bound.database, stable: &bound.stable }, [bound.series()]);
+            if matches!(choices[..], [Choice::Existing(_)])
+                || taker.fits(&series).await?.iter().any(Fit::has_table)
             {
                 // The name with the hash has no table either, so the writer makes the same choice.
                 return Ok(false);

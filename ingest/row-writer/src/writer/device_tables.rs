@@ -10,16 +10,13 @@ use futures::future::BoxFuture;
 use ingest::Datum;
 use ingest::messages::{Rejections, Series};
 use mnode::MqttDevice;
+pub use model::tag_index::DEVICE_TAG;
 use model::{DatabaseInfo, Error, Result, StableInfo, TableInfo, TableKind, Value};
 use query::ast::ObjectName;
 
 use super::RowWriter;
 use super::bind::Destination;
 use crate::bound::Bound;
-
-/// The tag with the name of the device that writes to a table with another name. It is in the server scope, so that no
-/// device can read or change it, and other writers do not compare it.
-pub const DEVICE_TAG: &str = "ss_device";
 
 impl RowWriter {
     /// The table that a device has chosen in place of one with its own name.

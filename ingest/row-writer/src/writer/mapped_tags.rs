@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use engine::service::TableTaker;
 use ingest::RejectedValue;
 use ingest::identity::{is_same_tag, tag_text, twins};
 use model::tag_digest::is_absent;
@@ -22,6 +23,7 @@ impl RowWriter {
     ) -> Result<Vec<RejectedValue>> {
         let (mut changes, mut notes) = (Vec::new(), Vec::new());
         let TableKind::Child { tags: stored, .. } = &table.kind else { return Ok(notes) };
+        let taker = TableTaker { engine: &self.engine, layout: &bound.database, stable: &bound.stable };
         for (position, value) in bound.child.tags.iter().filter(|(_, value)| !is_absent(value)) {
             let (Some(tag), Some(stored)) = (bound.stable.schema.tags.get(*position), stored.get(*position))
             else {
@@ -30,13 +32,13 @@ impl RowWriter {
                     format_args!("a tag is being dropped: stable={}", bound.stable.name),
                 ));
             };
-            if is_same_tag(stored, value) {
+            if is_same_tag(stored, value) || (is_absent(stored) && taker.withholds(table, &tag.name)) {
                 continue;
             }
             if updates_tags || is_absent(stored) {
                 changes.push((tag.name.clone(), value.clone()));
             } else {
-                notes.push(changed_value(bound, &tag.name, &tag_text(value)));
+                notes.push(changed_value(bound, &table.name, &tag.name, &tag_text(value)));
             }
         }
         if changes.is_empty() {
@@ -62,8 +64,8 @@ impl RowWriter {
     }
 }
 
-fn changed_value(bound: &Bound, tag: &str, text: &str) -> RejectedValue {
-    let [database, table, name] = [bound.database.name.as_str(), &bound.child.name, tag].map(quote_name);
+fn changed_value(bound: &Bound, table: &str, tag: &str, text: &str) -> RejectedValue {
+    let [database, table, name] = [bound.database.name.as_str(), table, tag].map(quote_name);
     let reason = Error::text(Code::MqttPayload, format!("the row is stored, but its table keeps another tag value: key={tag}"))
         .hint(format!(
             "run ALTER TABLE {database}.{table} SET TAG {name} = {}, or give the mapping the option 'updateTags' = 'true'",

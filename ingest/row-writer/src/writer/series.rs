@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use engine::service::WantedSeries;
+use engine::service::{Fit, Rivals, TableTaker};
 use futures::future::BoxFuture;
 use ingest::RejectedValue;
-use ingest::identity::{Choice, twins};
+use ingest::identity::{Choice, NamedSeries, twins};
 use ingest::messages::Rejections;
 use model::invariant::Invariant as _;
 use model::tag_digest::is_server_tag;
-use model::{Code, Error, Result, TableInfo, Value};
+use model::{Code, Error, Result, TableInfo};
 
 use super::RowWriter;
 use super::bind::Destination;
@@ -203,19 +203,19 @@ impl RowWriter {
         let Some((first, _)) = new.first() else { return Ok(()) };
         let (database, stable) = (Arc::clone(&first.bound.database), Arc::clone(&first.bound.stable));
         let has_rival = naming.has_rival(&self.engine.metadata(), &database.name);
-        let mut wanted = Vec::from_iter(new.iter().map(|(rows, _)| naming.wanted(rows.bound, has_rival)));
-        // An imported history often has only the tags that name the device.
-        let fewer: Vec<Vec<(usize, Value)>> =
-            new.iter().map(|(rows, _)| naming.name_tags(rows.bound)).collect();
-        wanted.extend(fewer.iter().map(|tags| WantedSeries { tags, tags_hold_name: false }));
-        let mut choices = self.engine.choose_tables(&database, &stable, &wanted).await?;
-        let similar = choices.split_off(new.len());
+        let wanted = Vec::from_iter(new.iter().map(|(rows, _)| naming.wanted(rows.bound, has_rival)));
+        let choices = self.engine.choose_tables(&database, &stable, &wanted).await?;
+        let series = Vec::from_iter(new.iter().map(|(rows, _)| rows.bound.series()));
+        let taker = TableTaker { engine: &self.engine, layout: &database, stable: &stable };
+        let taken = take_tables(taker, &series, &choices).await?;
         let catalog = self.engine.cache().catalog();
-        for (((rows, earlier), choice), (similar, tags)) in
-            new.into_iter().zip(choices).zip(similar.into_iter().zip(&fewer))
-        {
+        for (((rows, earlier), choice), taken) in new.into_iter().zip(choices).zip(taken) {
+            if let (Some(table), Naming::Mapping { updates_tags, .. }) = (&taken, naming) {
+                let unstored = self.follow_tags(rows.bound, table, updates_tags).await?;
+                notes.extend(unstored.into_iter().map(|note| (rows.index, note)));
+            }
             let name = &rows.bound.child.name;
-            match choice {
+            match taken.map_or(choice, Choice::Existing) {
                 Choice::Existing(table)
                     if !matches!(naming, Naming::Device)
                         || self.mark_for_device(rows.bound, &table).await? =>
@@ -230,11 +230,7 @@ impl RowWriter {
                     ));
                 }
                 Choice::New | Choice::Existing(_) => {
-                    let similar = match similar {
-                        Choice::Twin(table) if !tags.is_empty() => Some(table.name.clone()),
-                        _ => None,
-                    };
-                    if let Some(other) = earlier.or(similar) {
+                    if let Some(other) = earlier {
                         let text = format!(
                             "the new table {name} may continue the series of {other}, which has other tags"
                         );
@@ -252,6 +248,29 @@ impl RowWriter {
         }
         Ok(())
     }
+}
+
+/// The table that each series takes, or has taken, unless its choice is an existing one.
+async fn take_tables(
+    taker: TableTaker<'_>,
+    series: &[NamedSeries<'_>],
+    choices: &[Choice<Arc<TableInfo>>],
+) -> Result<Vec<Option<Arc<TableInfo>>>> {
+    if choices.iter().all(|choice| matches!(choice, Choice::Existing(_))) {
+        return Ok(vec![None; choices.len()]);
+    }
+    let (mut fits, mut rivals) = (taker.fits(series).await?, Rivals::default());
+    rivals.add(series, &fits);
+    for (fit, choice) in fits.iter_mut().zip(choices) {
+        if matches!(choice, Choice::Existing(_)) {
+            *fit = Fit::default();
+        }
+    }
+    if !fits.iter().any(Fit::has_table) {
+        return Ok(vec![None; choices.len()]);
+    }
+    let session = taker.engine.executor_session();
+    taker.take(&session, series, &fits, &rivals).await
 }
 
 /// Rows without such tags, like those of a gateway's sub-devices, have only their name.

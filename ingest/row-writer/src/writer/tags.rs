@@ -42,16 +42,15 @@ impl RowWriter {
             check_table_name(&series.table).map_err(as_bad_content)?;
             let (mut defined, mut given) = (Vec::new(), Vec::new());
             let mut pass = |binder: &mut Binder<'_>| {
-                defined = binder.bind_tags(&series.table, &series.tags);
+                defined = binder.bind_series_tags(series);
                 given = binder.bind_tags(&series.table, fields);
                 !given.is_empty()
             };
             let Some(checked) = self.check(to, &mut pass, rejected).await? else {
                 return Ok(SavedTags::default());
             };
-            let tags = defined.into_iter().map(|tag| (tag.position, tag.value)).collect();
             let mut bound =
-                checked.bound(ChildRows { name: series.table.to_string(), tags, rows: Vec::new() });
+                checked.bound(ChildRows { name: series.table.to_string(), tags: defined, rows: Vec::new() });
             self.choose_tables_of_message(to, std::slice::from_mut(&mut bound), rejected).await?;
             self.write_tags(&bound, given, is_only_changes, rejected).await
         })

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use query::source::TagCondition;
 use store::{KeyedTag, ZonePolicies, value_array};
 
-use super::digests::{DigestOf, DigestScope, Digests};
+use super::digests::{DigestScope, DigestSearch, Digests};
 use super::raw_tags::{RawTags, TagPlace};
 use crate::arrays::evaluate_predicate;
 
@@ -161,20 +161,19 @@ impl Children {
         self.digests.get_mut().note(uid, self.len);
     }
 
-    /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.
+    /// The children that `search` asks for. `None` if the index needs a further call to catch up.
     pub(super) fn with_digests(
         &self,
-        wanted: &[u64],
+        search: &DigestSearch<'_>,
         scope: DigestScope,
-        digest_of: DigestOf<'_>,
     ) -> Option<BTreeSet<TableUid>> {
         if !scope.includes_generated && !self.has_had_other_names {
             return Some(BTreeSet::new());
         }
         let mut digests = self.digests.lock();
-        digests.cover(scope);
-        let is_complete = digests.catch_up(|first| self.uids_from(first), digest_of);
-        is_complete.then(|| wanted.iter().flat_map(|digest| digests.find(*digest, digest_of)).collect())
+        digests.cover(scope, !search.new_series.is_empty());
+        let is_complete = digests.catch_up(|first| self.uids_from(first), search.digest_of, search.table_of);
+        is_complete.then(|| digests.search(search))
     }
 }
 

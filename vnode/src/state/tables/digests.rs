@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use model::tag_index::{SeriesDigests, TableDigestsOf, TagIndex};
 use model::{ColumnId, TableUid};
 
 /// The tables that are indexed in one step, which bounds the delay for writers.
@@ -20,11 +21,21 @@ pub(crate) struct DigestScope {
     pub includes_generated: bool,
 }
 
+/// What a request asks for, and how the hashes of a child are computed.
+pub(crate) struct DigestSearch<'a> {
+    pub digests: &'a [u64],
+    pub digest_of: DigestOf<'a>,
+    pub new_series: &'a [SeriesDigests],
+    pub table_of: TableDigestsOf<'a>,
+}
+
 /// The index of one super table. It may have outdated entries, so a lookup checks each.
 #[derive(Debug, Default)]
 pub(super) struct Digests {
     scope: DigestScope,
     entries: BTreeSet<(u64, TableUid)>,
+    /// Only once a request has had new series.
+    by_tag: Option<TagIndex>,
     /// The children before this uid are in `entries` or in `changed`, unless the scope leaves them out.
     next: TableUid,
     changed: Vec<TableUid>,
@@ -48,10 +59,14 @@ impl Digests {
     }
 
     /// Starts again unless the index covers `scope`. An added tag is NULL in every child, and so changes no digest.
-    pub fn cover(&mut self, scope: DigestScope) {
+    pub fn cover(&mut self, scope: DigestScope, has_new_series: bool) {
         let includes_generated = scope.includes_generated || self.scope.includes_generated;
-        if includes_generated != self.scope.includes_generated || !scope.tags.starts_with(&self.scope.tags) {
-            *self = Self::default();
+        let needs_tags = has_new_series || self.by_tag.is_some();
+        if includes_generated != self.scope.includes_generated
+            || needs_tags != self.by_tag.is_some()
+            || !scope.tags.starts_with(&self.scope.tags)
+        {
+            *self = Self { by_tag: needs_tags.then(TagIndex::default), ..Self::default() };
         }
         self.scope = DigestScope { includes_generated, ..scope };
     }
@@ -61,6 +76,7 @@ impl Digests {
         &mut self,
         from: impl FnOnce(TableUid) -> I,
         digest_of: DigestOf<'_>,
+        table_of: TableDigestsOf<'_>,
     ) -> bool {
         let mut step = self.changed.split_off(self.changed.len().saturating_sub(STEP_TABLES));
         for uid in from(self.next).take(STEP_TABLES) {
@@ -69,11 +85,32 @@ impl Digests {
         }
         let entry = |uid: &TableUid| Some((digest_of(*uid, self.scope.includes_generated)?, *uid));
         self.entries.extend(step.iter().filter_map(entry));
+        if let Some(by_tag) = &mut self.by_tag {
+            for (uid, table) in step.iter().filter_map(|uid| Some((*uid, table_of(*uid)?))) {
+                by_tag.insert(uid, &table);
+            }
+        }
         step.len() < STEP_TABLES
     }
 
+    /// The children that `search` asks for.
+    pub fn search(&self, search: &DigestSearch<'_>) -> BTreeSet<TableUid> {
+        let mut found = BTreeSet::new();
+        for digest in search.digests {
+            found.extend(self.find(*digest, search.digest_of));
+        }
+        let Some(by_tag) = &self.by_tag else { return found };
+        for series in search.new_series {
+            match by_tag.taken_by(series, search.table_of) {
+                Some(taken) => _ = found.insert(taken),
+                None => found.extend(by_tag.fitting(series, search.table_of)),
+            }
+        }
+        found
+    }
+
     /// The children that have `digest` now.
-    pub fn find<'a>(&'a self, digest: u64, digest_of: DigestOf<'a>) -> impl Iterator<Item = TableUid> {
+    fn find<'a>(&'a self, digest: u64, digest_of: DigestOf<'a>) -> impl Iterator<Item = TableUid> {
         let entries = self.entries.range((digest, TableUid(0))..=(digest, TableUid(u64::MAX)));
         entries.map(|(_, uid)| *uid).filter(move |uid| digest_of(*uid, true) == Some(digest)).take(SHARED_MAX)
     }
@@ -113,8 +150,12 @@ mod tests {
                     value.map(|value| value + u64::from(tag))
                 };
                 let includes_generated = rng.random_bool(0.1);
-                index.cover(DigestScope { tags: vec![ColumnId(tag)], includes_generated });
-                while !index.catch_up(|first| children.range(first..).map(|(uid, _)| *uid), &digest_of) {}
+                index.cover(DigestScope { tags: vec![ColumnId(tag)], includes_generated }, step % 2 == 0);
+                while !index.catch_up(
+                    |first| children.range(first..).map(|(uid, _)| *uid),
+                    &digest_of,
+                    &|_| None,
+                ) {}
                 for digest in 0..130 {
                     let is_needed = |uid: &TableUid| digest_of(*uid, includes_generated).is_some();
                     let found = Vec::from_iter(index.find(digest, &digest_of).filter(is_needed));

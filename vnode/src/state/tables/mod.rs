@@ -27,7 +27,7 @@ use self::children::Children;
 use self::raw_tags::{Head, RawTags, TagPlace};
 
 pub(crate) use self::children::{ChildFinder, Matching, Zone};
-pub(crate) use self::digests::{DigestOf, DigestScope};
+pub(crate) use self::digests::{DigestScope, DigestSearch};
 pub use self::entry::{OlderTags, TableAt, TableEntry, TagsAt};
 pub(crate) use self::loader::TablesLoader;
 pub(crate) use self::packed::Packed;
@@ -285,16 +285,15 @@ impl Tables {
         self.entries.required(zones.map(|zone| zone.policies(tag, place, self.raw_tags())).collect(), DECODES)
     }
 
-    /// The children that have one of the `wanted` digests. `None` if the index needs a further call to catch up.
+    /// The children that `search` asks for. `None` if the index needs a further call to catch up.
     pub(crate) fn with_digests(
         &self,
         stable: TableUid,
-        wanted: &[u64],
+        search: &DigestSearch<'_>,
         scope: DigestScope,
-        digest_of: DigestOf<'_>,
     ) -> Option<BTreeSet<TableUid>> {
         let Some(children) = self.children.get(&stable) else { return Some(BTreeSet::new()) };
-        children.with_digests(wanted, scope, digest_of)
+        children.with_digests(search, scope)
     }
 
     /// The zone of a super table's children that has `uid`, if any does.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use model::tag_digest::DigestRequest;
+use model::tag_index::DigestRequest;
 use model::{
     Code, DnodeId, Error, Origin, Result, SchemaVersion, TableInfo, TableUid, TopicId, UnreadHold, Version,
 };
@@ -226,9 +226,13 @@ impl VnodeClient for ClusterVnode {
                 if leader == self.peers.id() {
                     return self.vnodes.client(self.vgroup)?.children_by_digest(request).await;
                 }
-                let DigestRequest { stable, digests, includes_generated } = request.clone();
-                let call =
-                    Call::ChildrenByDigest(Protobuf(DigestCall { stable, digests, includes_generated }));
+                let DigestRequest { stable, digests, includes_generated, new_series } = request.clone();
+                let call = Call::ChildrenByDigest(Protobuf(DigestCall {
+                    stable,
+                    digests,
+                    includes_generated,
+                    new_series,
+                }));
                 self.call::<Protobuf<DigestReply>>(leader, &call).await.map(|reply| reply.0.names)
             };
             self.report(self.peers.on_leader(self.vgroup.0, attempt)).await

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use model::tag_digest::DigestRequest;
+use model::tag_index::DigestRequest;
 use model::{Code, DatabaseId, DnodeId, Error, Result, Version, VgroupId};
 use query::distributed::decode_table_list_request;
 use routing::VnodeClient as _;
@@ -77,8 +77,13 @@ impl PeerHandler for VnodeService {
                 Call::SelectChildren(request) => {
                     encode(&vnode.select_children(decode_table_list_request(&request)?).await?)
                 }
-                Call::ChildrenByDigest(Protobuf(DigestCall { stable, digests, includes_generated })) => {
-                    let request = DigestRequest { stable, digests, includes_generated };
+                Call::ChildrenByDigest(Protobuf(DigestCall {
+                    stable,
+                    digests,
+                    includes_generated,
+                    new_series,
+                })) => {
+                    let request = DigestRequest { stable, digests, includes_generated, new_series };
                     encode(&Protobuf(DigestReply { names: vnode.children_by_digest(&request).await? }))
                 }
                 Call::MatchingChildren(Protobuf(request)) => {
