@@ -83,7 +83,7 @@ async fn with_results(
         .flat_map(|owner| owner.iter().flat_map(|table| children.family(table)).map(move |of| (of, owner)))
         .collect();
     let listed = (!bounds.contains_key(&None)).then(|| children.restrict(tables.keys().copied())).flatten();
-    let owner_of = |child: &str| tables.get(child).map_or(None, |owner| (*owner).clone());
+    let owner_of = |child: &str| tables.get(child).and_then(|owner| (*owner).clone());
     let name_of = |child: &str, owner: &Owner| match owner {
         Some(table) => table.to_string(),
         None if plan.partitioning() == Partitioning::Single => String::new(),
