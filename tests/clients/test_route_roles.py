@@ -203,7 +203,7 @@ ROUTES = {
 @pytest.fixture(scope="module")
 def clients(http, grpc, sql):
     sql("CREATE DATABASE plant KEEP 36500")
-    sql("CREATE TABLE plant.t (ts TIMESTAMP, v INT)")
+    sql("CREATE TABLE plant.t (ts TIMESTAMP, v INT) KEEP 36500d")
     sql("CREATE STABLE plant.m (_ts TIMESTAMP, _value DOUBLE) TAGS (k NCHAR(8))")
     sql(f"CREATE TOPIC p AS {SELECT}")
     sql("CREATE KAFKA MAPPING lines INTO DATABASE plant FORMAT LINE")

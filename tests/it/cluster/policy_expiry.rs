@@ -165,7 +165,7 @@ fn a_policy_does_not_delete_the_rows_of_tables_from_sql() {
         assert!(refusal.contains(&format!("the table {table},")) && refusal.contains("KEEP"), "{refusal}");
     };
     assert_refused(DROP, "s");
-    influxql(&server, "ALTER RETENTION POLICY autogen ON d DURATION 40d");
+    assert_refused("ALTER RETENTION POLICY autogen ON d DURATION 40d", "s");
     for (table, remedy) in [("s", "ALTER TABLE d.s1 KEEP 90d"), ("n", "ALTER TABLE d.n KEEP 90d")] {
         assert_refused(SHORTEN, table);
         server.sql(remedy);

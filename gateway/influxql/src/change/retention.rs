@@ -92,7 +92,7 @@ pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()>
     change(cx, &database, changes).await
 }
 
-/// Refuses `changes` if they shorten the policy `name` so that a table that points did not create loses rows.
+/// Refuses `changes` if they shorten the policy `name` so that a table that points did not create loses rows, now or later.
 async fn check_shortening(
     cx: &Context,
     database: &DatabaseInfo,
@@ -105,9 +105,7 @@ async fn check_shortening(
     if minutes >= before.policy_keep_minutes(name) {
         return Ok(());
     }
-    let first_tick = *after.accepted_ticks_within(minutes, cx.now_ns).start();
-    let Some(table) = source::foreign_table_before(cx, database, tag_of(before, name), first_tick).await?
-    else {
+    let Some(table) = source::expiring_foreign_table(cx, database, tag_of(before, name)).await? else {
         return Ok(());
     };
     Err(deletes_foreign_rows(&format!("a duration of {}", minutes_text(minutes)), &table)

@@ -24,15 +24,13 @@ pub(crate) async fn foreign_stable(cx: &Context, database: &str, policy: &str) -
     Ok(None)
 }
 
-/// Such a super or normal table that has a row before `first_tick` that expires with `policy`, and not by a KEEP of its own.
-pub(crate) async fn foreign_table_before(
+/// Such a super or normal table that has a row that expires with `policy`, and not by a KEEP of its own.
+pub(crate) async fn expiring_foreign_table(
     cx: &Context,
     database: &DatabaseInfo,
     policy: &str,
-    first_tick: i64,
 ) -> Result<Option<String>> {
     let options = &database.options;
-    let last = first_tick.saturating_mul(options.precision.ns_per_tick()).saturating_sub(1);
     for measurement in foreign_stables(cx, &database.name, policy).await? {
         let uid = measurement.stable.uid;
         if options.table_keeps.of_stable(uid).is_some() {
@@ -42,7 +40,7 @@ pub(crate) async fn foreign_table_before(
         let others = own.map(|keeps| {
             tree::in_list(tree::pseudo_column("tbname"), &mut keeps.children.keys().map(String::as_str), true)
         });
-        if has_rows_where(cx, &measurement, TimeRange { last, ..TimeRange::ALL }, others).await? {
+        if has_rows_where(cx, &measurement, TimeRange::ALL, others).await? {
             return Ok(Some(measurement.stable.name.clone()));
         }
     }
@@ -51,7 +49,7 @@ pub(crate) async fn foreign_table_before(
     }
     for table in normal_tables(cx, &database.name).await? {
         if options.own_keep_minutes(None, &table).is_none()
-            && is_foreign_before(cx, &database.name, &table, first_tick).await?
+            && has_foreign_row(cx, &database.name, &table).await?
         {
             return Ok(Some(table));
         }
@@ -78,10 +76,10 @@ async fn foreign_stables(cx: &Context, database: &str, policy: &str) -> Result<V
     Ok(found)
 }
 
-/// Whether a normal table has another time column than `_ts`, and a row before `first_tick`.
-async fn is_foreign_before(cx: &Context, database: &str, table: &str, first_tick: i64) -> Result<bool> {
+/// Whether a normal table has another time column than `_ts`, and a row.
+async fn has_foreign_row(cx: &Context, database: &str, table: &str) -> Result<bool> {
     let (database, table) = (quote_name(database), quote_name(table));
-    let query = parse(&format!("SELECT * FROM {database}.{table} WHERE _rowts < {first_tick} LIMIT 1"))?;
+    let query = parse(&format!("SELECT * FROM {database}.{table} LIMIT 1"))?;
     let rows = match cx.query(query, Zone::UTC).await {
         Err(error) if error.code() == Code::TableNotExist => return Ok(false),
         rows => rows?,

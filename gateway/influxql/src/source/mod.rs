@@ -33,7 +33,7 @@ mod tree;
 
 pub(crate) use aggregates::aggregates;
 pub(crate) use delete::deletions;
-pub(crate) use foreign_rows::{foreign_stable, foreign_table_before, normal_tables};
+pub(crate) use foreign_rows::{expiring_foreign_table, foreign_stable, normal_tables};
 pub(crate) use keys::{keep_fields_of_policy, schema, without_values};
 pub(crate) use lookup::{check_count, measurements, require_policy, writable};
 pub(crate) use measurement::{Measurement, Purpose};
