@@ -55,8 +55,6 @@ pub(super) struct Lookup {
     pub tables_from: i64,
     /// Any table may have rows in these times that were not noted.
     pub unnoted: TimeRange,
-    /// Whether a pass asks. An unknown table has then been silent since its newest row.
-    pub is_for_pass: bool,
 }
 
 /// The keys in which each partition is open.
@@ -88,8 +86,7 @@ struct Table {
 }
 
 impl Lookup {
-    pub const NONE: Self =
-        Self { tables: Vec::new(), tables_from: i64::MAX, unnoted: NONE, is_for_pass: false };
+    pub const NONE: Self = Self { tables: Vec::new(), tables_from: i64::MAX, unnoted: NONE };
 
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty() && self.unnoted.is_empty()
@@ -222,10 +219,8 @@ impl Closing {
         now_ns: i64,
     ) {
         let (rule, clock_ns, mut open) = (self.rule, self.clock_ns, keys);
-        let is_history = self.lookup.is_for_pass && !self.tables.contains_key(name);
-        let newest_ns = newest.saturating_mul(rule.precision.ns_per_tick());
         self.update(plan, name, NONE, |table| {
-            table.advance(newest, if is_history { newest_ns.min(now_ns) } else { now_ns });
+            table.advance(newest, now_ns);
             open.first = open.first.max(last_passed(plan, table.watermark(rule, clock_ns)).saturating_add(1));
         });
         self.update(plan, name, open, |_| {});

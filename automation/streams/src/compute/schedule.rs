@@ -286,7 +286,6 @@ impl Schedule {
         self.max_time = self.max_time.max(Some(max_time));
         if self.trigger != Trigger::AtOnce {
             self.closing.look_up_all(range(plan.first_row_from(keys.first), max_time));
-            self.closing.lookup.is_for_pass = true;
         }
     }
 

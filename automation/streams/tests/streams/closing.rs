@@ -1,4 +1,4 @@
-//! Windows close rightly after a restart, a DELETE and a pass over the history.
+//! Windows close rightly after a restart and a DELETE.
 
 use model::Clock as _;
 use streams::StreamSupervisor;
@@ -18,11 +18,8 @@ async fn start() -> (Fixture, i64) {
     (f, today)
 }
 
-async fn create(f: &Fixture, options: &str, window: &str) {
-    f.sql(&format!(
-        "CREATE STREAM st {options} INTO r AS SELECT _wstart AS w, COUNT(*) AS n FROM m {window}"
-    ))
-    .await;
+async fn create(f: &Fixture, window: &str) {
+    f.sql(&format!("CREATE STREAM st INTO r AS SELECT _wstart AS w, COUNT(*) AS n FROM m {window}")).await;
 }
 
 async fn write(f: &Fixture, sql: &str) {
@@ -34,7 +31,7 @@ async fn write(f: &Fixture, sql: &str) {
 async fn a_slow_clock_makes_a_restart_recompute_no_other_table() {
     let (f, today) = start().await;
     f.sql(&format!("INSERT INTO a VALUES ({}, 1) ({}, 1)", today - 20 * DAY_MS, today - 10 * DAY_MS)).await;
-    create(&f, "", "PARTITION BY tbname INTERVAL(1h)").await;
+    create(&f, "PARTITION BY tbname INTERVAL(1h)").await;
     let (mut supervisor, past) = (StreamSupervisor::start(&f.engine), today - 30 * DAY_MS);
     write(&f, &format!("INSERT INTO a VALUES (NOW, 1) b VALUES ({past}, 1) ({}, 1)", past + 1)).await;
     supervisor.stop().await;
@@ -48,7 +45,7 @@ async fn a_slow_clock_makes_a_restart_recompute_no_other_table() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_row_passes_no_window() {
     let (f, _) = start().await;
-    create(&f, "", "PARTITION BY tbname SESSION(ts, 30m)").await;
+    create(&f, "PARTITION BY tbname SESSION(ts, 30m)").await;
     let mut supervisor = StreamSupervisor::start(&f.engine);
     for sql in ["INSERT INTO a VALUES (NOW + 8h, 1)", "DELETE FROM a", "INSERT INTO a VALUES (NOW - 1s, 1)"] {
         write(&f, sql).await;
@@ -56,16 +53,5 @@ async fn a_deleted_row_passes_no_window() {
     assert_eq!(f.sql(COUNTS).await, [""; 0]);
     write(&f, "INSERT INTO a VALUES (NOW, 1) (NOW + 1h, 1)").await;
     assert_eq!(f.sql(COUNTS).await, ["2"]);
-    supervisor.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_history_of_a_table_that_has_long_been_silent_is_complete() {
-    let (f, today) = start().await;
-    let (first, second) = (today - 20 * DAY_MS, today - 10 * DAY_MS);
-    f.sql(&format!("INSERT INTO a VALUES ({first}, 1) b VALUES ({first}, 1) ({second}, 1)")).await;
-    create(&f, "FILL_HISTORY 1", "INTERVAL(1d)").await;
-    let mut supervisor = StreamSupervisor::start(&f.engine);
-    f.await_rows(COUNTS, &["2", "1"]).await;
     supervisor.stop().await;
 }

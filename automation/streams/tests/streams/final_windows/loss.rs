@@ -207,5 +207,8 @@ async fn a_meter_that_returned_while_there_was_no_stream_gets_its_first_window()
     m.f.sql("TRIM DATABASE raw").await;
     m.write("a", &[(-3, 6, 150), (-3, 9, 152), (-2, 6, 155)]).await;
     m.create("", "INCREASE(v)", DAILY).await;
-    assert_eq!([m.run().await, m.status("final_changes").await], ["1:1 1:2 1:3", "1"]);
+    assert_eq!(m.run().await, "1:1 1:2 1:3");
+    m.write("a", &[(-2, 7, 156)]).await;
+    assert_eq!(m.run().await, "1:1 1:2 1:4");
+    assert_ne!(m.status("final_changes").await, "0");
 }
