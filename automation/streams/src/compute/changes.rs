@@ -23,6 +23,7 @@ impl Computation {
         };
         self.worker.schedule.note_rows(&self.definition.plan, record, &kept_from, now_ns);
         let (mut has_read_tag, mut has_counter_tag) = (self.definition.plan.reads_tags(), false);
+        let mut is_tag_uncertain = false;
         for change in &record.changes {
             match change {
                 Change::Rows { table, time, spacing } => self.note_ignored(Some(table), *time, Some(spacing)),
@@ -39,8 +40,9 @@ impl Computation {
                 }
                 // An outdated definition may have other names.
                 Change::Tags(tags) => {
-                    has_read_tag &=
-                        self.needs_reload || tags.iter().any(|tag| self.definition.plan.reads_tag(tag));
+                    let is_read = tags.iter().any(|tag| self.definition.plan.reads_tag(tag));
+                    is_tag_uncertain = self.needs_reload && !is_read;
+                    has_read_tag &= is_read || is_tag_uncertain;
                     let counters = self.definition.plan.counters();
                     has_counter_tag =
                         tags.iter().any(|tag| counters.iter().any(|counter| counter.reads(tag)));
@@ -53,6 +55,9 @@ impl Computation {
                         } else {
                             ""
                         });
+                    }
+                    if !*dropped && !is_tag_uncertain {
+                        self.note_ignored(Some(name), TimeRange::ALL, None);
                     }
                     self.note_table(name, *dropped, record.received_ns);
                 }
@@ -108,9 +113,6 @@ impl Computation {
 
     /// The table's rows are gone, or may belong to another partition.
     fn note_table(&mut self, name: &Arc<str>, is_dropped: bool, received_ns: i64) {
-        if !is_dropped {
-            self.note_ignored(Some(name), TimeRange::ALL, None);
-        }
         let plan = &self.definition.plan;
         self.has_table_change = true;
         if is_dropped {

@@ -335,7 +335,8 @@ async fn a_tag_that_the_stream_does_not_read_changes_no_final_window() {
         m.create("", "SUM(v)", window).await;
         m.f.sql(&format!("INSERT INTO raw.a USING raw.m TAGS (1, 1) VALUES ({}, 1, 0)", m.time(-8, 6))).await;
         m.expire("DATABASE raw", -5).await;
-        for (tag, is_counted) in [("note", false), ("k", true)] {
+        m.f.sql("ALTER STABLE raw.m ADD TAG host INT").await;
+        for (tag, is_counted) in [("host", false), ("note", false), ("k", true)] {
             m.f.sql(&format!("ALTER TABLE raw.a SET TAG {tag} = 2")).await;
             assert_eq!(m.run().await, "1:1", "{window} {tag}");
             assert_eq!(m.status("final_changes").await != "0", is_counted, "{window} {tag}");
