@@ -4,6 +4,7 @@
 use ingest::{POINT_TIME, stored_policy};
 use model::{
     Code, DatabaseChange, DatabaseInfo, DatabaseOptions, Error, Result, RetentionPolicy, minutes_text,
+    quote_name, quote_text,
 };
 use query::ast::Statement;
 
@@ -78,8 +79,13 @@ pub(super) async fn drop(cx: &Context, database: &str, name: &str) -> Result<()>
     }
     let tag = tag_of(&database.options, name);
     if let Some(table) = source::foreign_stable(cx, &database.name, tag).await? {
+        let name = format!("{}.{}", quote_name(&database.name), quote_name(&table));
+        let remedy = match tag {
+            "" => "delete them in SQL".to_owned(),
+            _ => format!("run DELETE FROM {name} WHERE _rp = {} in SQL", quote_text(tag)),
+        };
         return Err(deletes_foreign_rows("dropping the retention policy", &table)
-            .hint("remove them in SQL first, with DELETE, DROP STABLE or a shorter KEEP"));
+            .hint(format!("first {remedy}; to remove only old rows, set a KEEP instead")));
     }
     for measurement in source::in_stored_policy(cx, &database.name, tag)? {
         delete::drop_all_series(cx, &measurement).await?;
