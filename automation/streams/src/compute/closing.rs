@@ -43,6 +43,8 @@ pub(super) struct Closing {
     /// No table passes a key by silence before this time.
     silence_due_ns: i64,
     next_search_ns: i64,
+    /// No stored row is newer, unless the stream has noted it or will. `None` before the first lookup.
+    pub unnoted_max: Option<i64>,
     pub lookup: Lookup,
 }
 
@@ -113,6 +115,7 @@ impl Closing {
             clock_max_ns: i64::MIN,
             silence_due_ns: i64::MAX,
             next_search_ns: i64::MIN,
+            unnoted_max: None,
             lookup: Lookup::NONE,
         }
     }
@@ -198,12 +201,16 @@ impl Closing {
         newest: Option<i64>,
         keys: TimeRange,
     ) -> bool {
-        let (clock_ns, mut is_appended) = (self.clock_ns, false);
+        let (clock_ns, unnoted_max) = (self.clock_ns, self.unnoted_max.unwrap_or(i64::MAX));
+        let mut is_appended = false;
         let is_new = self.update(plan, name, keys, |table| {
-            is_appended = table.is_looked_up && time.first > table.newest;
+            is_appended = (table.is_looked_up || table.newest >= unnoted_max) && time.first > table.newest;
             table.advance(newest.unwrap_or(i64::MIN), clock_ns);
         });
-        if is_new {
+        if is_new && !plan.has_table_groups() && unnoted_max < end_of(plan, keys.first) {
+            // No stored row can have passed its windows.
+            self.lookup.tables.pop();
+        } else if is_new {
             self.lookup.tables_from = self.lookup.tables_from.min(time.first);
         }
         is_appended
@@ -238,6 +245,7 @@ impl Closing {
 
     pub fn look_up_all(&mut self, time: TimeRange) {
         self.lookup.unnoted = hull([self.lookup.unnoted, time]);
+        self.unnoted_max = None;
     }
 
     /// Ends the lookup. `groups` has those of its tables that exist.
@@ -259,6 +267,7 @@ impl Closing {
                 let first = table.waiting.ranges().first().map(|keys| plan.first_row_from(keys.first));
                 lookup.tables_from = lookup.tables_from.min(first.unwrap_or(clock).min(clock));
                 lookup.tables.push(Arc::clone(name));
+                self.unnoted_max = None;
             }
         };
         match name.filter(|_| plan.has_child_tables()) {
@@ -284,6 +293,7 @@ impl Closing {
     /// Forgets all timestamps, because some came from a wrong clock. The caller looks up the stored rows.
     pub fn forget_tables(&mut self) {
         self.tables.clear();
+        self.unnoted_max = None;
         self.clock_max_ns = self.clock_ns;
     }
 

@@ -8,7 +8,7 @@ use query::source::TimeRange;
 use query::stream::TableGroup;
 
 use super::context::{Context, NAMES_MAX, names_of};
-use super::extent::table_extents;
+use super::extent::{source_extent, table_extents};
 use super::ranges::{NONE, after, range};
 use super::schedule::Schedule;
 
@@ -45,6 +45,10 @@ pub(super) async fn run(cx: &Context<'_>, schedule: &mut Schedule) -> Result<()>
         if plan.has_table_groups() {
             groups = table_groups(cx, names).await?;
         }
+    }
+    if schedule.closing.unnoted_max.is_none() && first < i64::MAX && !plan.has_table_groups() {
+        let later = source_extent(cx, None, range(first, i64::MAX)).await?;
+        schedule.closing.unnoted_max = Some(later.time.last_inclusive.max(first));
     }
     schedule.closing.end_lookup(&groups);
     Ok(())
