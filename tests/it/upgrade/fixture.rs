@@ -74,9 +74,10 @@ impl Fixture {
     /// Like [`Self::assert_answers`], for another file of answers.
     pub fn assert_answers_in(&self, file: &str, server: &Server, command: &str) {
         let answers = self.read(file);
-        let is_repeated = |case: &&str| {
-            case.starts_with(command) && !STATEMENTS_ON_COUNTERS.iter().any(|sql| case.contains(sql))
+        let is_recomputed = |case: &str| {
+            self.dir.ends_with("format-12") && STATEMENTS_ON_COUNTERS.iter().any(|sql| case.contains(sql))
         };
+        let is_repeated = |case: &&str| case.starts_with(command) && !is_recomputed(case);
         let cases: Vec<_> = answers.split("$\t").filter(is_repeated).collect();
         assert!(!cases.is_empty(), "no recorded answers of {command}");
         for batch in cases.chunks(CONCURRENT_COMMANDS) {
