@@ -28,6 +28,7 @@ import sinks
 import sources
 import tiering
 import vgroups
+import views
 from servers import TARGET, Defaults
 
 WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
@@ -42,6 +43,7 @@ WORKLOADS: dict[str, Callable[[Path, int], Iterator[str]]] = {
     "holding-groups": holding_groups.cost,
     "idle": consumers.idle,
     "idle-vgroups": vgroups.idle,
+    "views": views.cost,
     "point-query": point_query.latency,
     "influxql": influxql.latency,
     "scrub": scrub.cost,
@@ -85,7 +87,7 @@ COMPARISONS: dict[str, Callable[[Path, Path, int], Iterator[str]]] = {
 # The ratios of the other workloads are of rates.
 LOWER_IS_BETTER = {"ingest-memory", "schema-changes", "sparse", "widths", "idle", "point-query", "mqtt-sessions"}
 LOWER_IS_BETTER |= {"postgres-prepared", "postgres-idle", "postgres-fetch", "kafka-latency", "kafka-idle"}
-LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts", "influxql", "tiering"}
+LOWER_IS_BETTER |= {"idle-vgroups", "old-backlog-cost", "holding-groups", "alerts", "influxql", "tiering", "views"}
 
 
 def main() -> None:
