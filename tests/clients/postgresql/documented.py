@@ -35,8 +35,8 @@ MISSING_ERRORS = {
     "LIKE pattern must not end with escape character": Difference.LIKE,
 }
 
-# What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it. Unlike there, whole days follow
-# the session's zone.
+# What the spelled-out queries call, and `time_bucket` as TimescaleDB's manual describes it. Unlike there, whole days
+# follow the session's zone.
 FUNCTIONS = """
 CREATE FUNCTION earlier(t timestamptz, zone text DEFAULT current_setting('TimeZone')) RETURNS timestamptz
 RETURN (SELECT min(t - step) FROM unnest('{0, 30 min, 1 hour}'::interval[]) step
