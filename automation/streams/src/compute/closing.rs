@@ -120,11 +120,17 @@ impl Closing {
         }
     }
 
-    /// No table has passed this time, if none has a row after `max_time`.
-    pub fn watermark_max(&self, max_time: Option<i64>) -> i64 {
+    /// No table has passed this time, if none has a row after `max_time`. It ends with the windows of `last_noted`, because
+    /// no table waits yet in the later ones, even if their rows are stored.
+    pub fn watermark_max(&self, plan: &StreamPlan, max_time: Option<i64>, last_noted: Option<i64>) -> i64 {
         let clock = self.rule.silence_ns.filter(|_| self.clock_max_ns > i64::MIN);
         let clock = clock.map(|_| self.rule.precision.ticks_from_ns(self.clock_max_ns));
-        max_time.max(clock).map_or(i64::MIN, |time| time.saturating_sub(self.rule.delay_ticks))
+        let passed = max_time.max(clock).map(|time| time.saturating_sub(self.rule.delay_ticks));
+        let end = last_noted.map(|last| match last {
+            i64::MAX => last,
+            _ => end_of(plan, plan.starts(range(last, last)).last_inclusive),
+        });
+        passed.min(end).unwrap_or(i64::MIN)
     }
 
     pub const fn earliest(&self) -> Option<i64> {

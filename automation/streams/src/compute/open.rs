@@ -29,9 +29,10 @@ impl<'a> Open<'a> {
             (Windows::Closed, Trigger::WindowClose) if !closes_by_silence => OpenWindows::Omit,
             (Windows::Closed, _) => OpenWindows::Keep,
         };
+        let last_noted = schedule.future.saved.waiting_from.map(|_| i64::MAX).or(schedule.max_time());
         Self {
             treatment,
-            watermark_max: schedule.closing.watermark_max(schedule.max_time()),
+            watermark_max: schedule.closing.watermark_max(plan, schedule.max_time(), last_noted),
             max_time: schedule.max_time(),
             holds: (windows == Windows::Closed).then(|| schedule.closing.holds(plan)),
         }
