@@ -5,7 +5,7 @@ use tempfile::TempDir;
 use super::judge::Judge;
 use super::results::Coverage;
 use super::server::Server;
-use super::source::{BUCKET_HOURS, Change, Source};
+use super::source::{BUCKET_HOURS, Change, Source, Table};
 use super::stream::{FIRST_HOURS, Function, STREAMS, Window};
 use super::windows::window_of;
 use super::workload::{Operation, Workload};
@@ -153,6 +153,15 @@ impl Run {
         let Some((&hour, _)) = hidden.filter(|(hour, _)| !table.expired.contains(hour)).skip(3).last() else {
             return;
         };
+        // The streams never run until a table is silent. So a day that one has not passed has no result to keep.
+        let day = window_of(hour, 24);
+        let is_waiting = |of: &Table| {
+            of.rows.range(day.clone()).next().is_some()
+                && of.rows.range(day.end..=before.now.max(day.end)).next().is_none()
+        };
+        if before.tables.iter().any(is_waiting) {
+            return;
+        }
         self.change(Change::Delete(Some(0), hour..=hour)).await;
         let mut supervisor = self.server.start_streams();
         self.server.await_lag_0().await;
