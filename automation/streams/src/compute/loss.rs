@@ -14,10 +14,10 @@ use super::bound::{self, Bound};
 use super::children::Children;
 use super::context::{Context, NAMES_MAX};
 use super::expiry::Loss;
-use super::extent::all_tables;
+use super::extent::{all_tables, table_extents};
 use super::horizons::{Owner, owner_of};
 use super::raise::Raise;
-use super::ranges::{NONE, hull};
+use super::ranges::{NONE, after, before, hull, range};
 use super::retention::{self, TableLoss};
 use crate::source_keep::cut_off;
 
@@ -99,11 +99,10 @@ async fn cover(
     let bound = |lost: &Lost| Bound { keys: cx.plan().starts(lost.rows), has_results: false };
     let mut bounds: HashMap<_, _> = lost.iter().map(|(owner, lost)| (owner.clone(), bound(lost))).collect();
     Box::pin(bound::widen(cx, children, &mut bounds)).await?;
+    forget_stale_readings(cx, &lost, &bounds).await?;
     let mut unreported = Vec::new();
     for (owner, lost) in &lost {
         let has_results = bounds.get(owner).is_some_and(|bound| bound.has_results);
-        // Without a result of the lost rows, the step from the older reading includes theirs.
-        lost.tables.iter().filter(|_| has_results).for_each(|table| cx.horizons.forget_readings(table));
         if !cx.is_new && (lost.is_unexpected || (has_results && lost.is_recorded)) {
             cx.note_final(owner.as_deref(), cx.plan().starts(lost.rows).last_inclusive);
         } else if has_results {
@@ -114,6 +113,31 @@ async fn cover(
     Raise::prepare(cx, keys).await?.apply(cx);
     unreported.into_iter().for_each(|(name, table)| cx.horizons.note_lost_readings(name, table.uid));
     retention::confirm(cx).map(|()| true)
+}
+
+/// A step from a table's stored readings would repeat those of its lost rows, if they have results and no later row
+/// becomes final.
+async fn forget_stale_readings(
+    cx: &mut Context<'_>,
+    lost: &HashMap<Owner, Lost>,
+    bounds: &HashMap<Owner, Bound>,
+) -> Result<()> {
+    let (plan, mut passed) = (cx.plan(), Vec::new());
+    for (owner, bound) in bounds.iter().filter(|(_, bound)| bound.has_results) {
+        let tables = lost.get(owner).into_iter().flat_map(|lost| &lost.tables);
+        for table in tables.filter(|table| cx.horizons.has_readings(table)) {
+            let rows = before(plan.first_row_from(after(bound.keys).first));
+            passed.push((table, rows.intersect(range(cx.horizons.bound(plan, table).horizon, i64::MAX))));
+        }
+    }
+    let time = hull(passed.iter().map(|(_, rows)| *rows));
+    let stored = if time.is_empty() { HashMap::new() } else { table_extents(cx, None, time).await? };
+    for (table, rows) in passed {
+        if !stored.get(table).is_some_and(|stored| rows.contains(stored.first)) {
+            cx.horizons.forget_readings(table);
+        }
+    }
+    Ok(())
 }
 
 fn by_owner(
